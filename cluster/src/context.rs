@@ -61,6 +61,8 @@ pub(crate) struct Context {
     /// Counts syncs of this replica's log.
     pub(crate) syncs: Arc<SyncMeter>,
     pub(crate) leadership: watch::Sender<Leadership>,
+    /// When a leader, this replica or another, was last known.
+    pub(crate) leader_known: watch::Sender<Option<Instant>>,
     /// Set while this leader hands over; nothing more is proposed in that term.
     pub(crate) handing_over: watch::Sender<bool>,
     pub(crate) stopped: watch::Sender<Option<StopReason>>,
@@ -123,6 +125,7 @@ impl Context {
             voters_logs: VotersLogs::default(),
             syncs: parts.syncs,
             leadership: watch::Sender::new(Leadership::default()),
+            leader_known: watch::Sender::new(None),
             handing_over: watch::Sender::new(false),
             stopped: watch::Sender::new(None),
             stop: CancellationToken::new(),

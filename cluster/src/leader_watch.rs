@@ -25,6 +25,9 @@ pub(crate) async fn watch_leadership(context: Arc<Context>) {
             return context.stop_with(StopReason::Failed(fatal.to_string()));
         }
         let now = current(&context, running);
+        if now.leader.is_some() {
+            context.leader_known.send_replace(Some(context.clock.now()));
+        }
         context.leadership.send_if_modified(|seen| {
             let changed = *seen != now;
             *seen = now;

@@ -118,6 +118,13 @@ impl Replica {
         self.inner.context.patience()
     }
 
+    /// Whether this replica has known no leader since its start, or for several elections. Its state may then be old.
+    pub fn is_cut_off(&self) -> bool {
+        let context = &self.inner.context;
+        let known = *context.leader_known.borrow();
+        known.is_none_or(|known| context.clock.now().since(known) > context.patience())
+    }
+
     /// Asks every replica of the group, learners included, for its build; each has the time of one short call.
     pub async fn ask_builds(&self) -> Vec<ReplicaBuild> {
         ask_builds(&self.inner.context).await

@@ -1,5 +1,6 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
+use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header, request::Parts, uri::Authority};
 use navarch_fleet::{FleetState, LogTime, role_word};
 use secrecy::{ExposeSecret as _, SecretString};
@@ -8,7 +9,7 @@ use tonic::{Code, Status};
 
 use super::{
     call::{Api, CallContext, Consistency},
-    connect::Gate,
+    connect::{self, Gate},
     listener::ClientAddress,
     other_replicas::OwnNames,
     principal::{NODE_PREFIX, Principal, TOKEN_PREFIX},
@@ -152,17 +153,14 @@ impl Gate for TokenGate {
         let admitted = self.admit_call(parts);
         if let Err(status) = &admitted {
             self.api.calls.refused(parts.uri.path(), status.code());
-            if status.code() == Code::Unauthenticated {
-                let from = parts.extensions.get::<ClientAddress>();
-                self.api.refusals.note(from.map(|address| address.0));
-            }
+            self.note_refusal(parts, status);
         }
         admitted
     }
 
     fn delay(&self, parts: &Parts, status: &Status) -> Duration {
         match parts.extensions.get::<ClientAddress>() {
-            Some(from) if status.code() == Code::Unauthenticated => {
+            Some(from) if is_unknown_token(status) => {
                 self.api.strangers.delay(from.0, self.api.clock().now())
             }
             _ => Duration::ZERO,
@@ -247,7 +245,7 @@ impl TokenGate {
     ) -> Result<Principal, Status> {
         let fleet = self.api.store.view().fleet;
         find(&fleet).map_err(|refusal| {
-            if fleet.log_time_ms() > 0 && !self.is_cut_off() {
+            if fleet.log_time_ms() > 0 && !self.api.replica().is_cut_off() {
                 return refusal;
             }
             Status::unavailable(format!(
@@ -255,14 +253,6 @@ impl TokenGate {
                 refusal.message()
             ))
         })
-    }
-
-    /// Whether this replica has heard no leader since its start, or for several elections.
-    fn is_cut_off(&self) -> bool {
-        let replica = self.api.replica();
-        let leader = replica.leadership().borrow().leader;
-        leader.is_none()
-            && replica.status().leader_contact.is_none_or(|age| age > replica.patience())
     }
 
     /// A page of a stranger can have its own name point here, and then call from the browser of whoever looks at it as if it were
@@ -281,6 +271,20 @@ impl TokenGate {
             "a browser calls this replica as {host:?}, which is no name of its own, and no token is set; call it by its address, \
              set server.external_address, or set a token"
         )))
+    }
+
+    /// The answer to a refusal of this gate on a plain HTTP route. An unknown token is counted and delayed, as in a call.
+    pub(super) async fn refuse(&self, parts: &Parts, status: Status) -> Response {
+        self.note_refusal(parts, &status);
+        self.api.clock().sleep(self.delay(parts, &status)).await;
+        connect::refusal(status)
+    }
+
+    fn note_refusal(&self, parts: &Parts, status: &Status) {
+        if is_unknown_token(status) {
+            let from = parts.extensions.get::<ClientAddress>();
+            self.api.refusals.note(from.map(|address| address.0));
+        }
     }
 
     /// Admits whoever has any token of this group.
@@ -332,6 +336,11 @@ impl Tokens {
             "the bearer token is not this cluster's; check NAVARCH_AUTH_TOKEN",
         ))
     }
+}
+
+/// The gate answers `unavailable` only to a token that a replica with old state does not know.
+fn is_unknown_token(refusal: &Status) -> bool {
+    matches!(refusal.code(), Code::Unauthenticated | Code::Unavailable)
 }
 
 /// Of `host:port` or a URL, in lower case.

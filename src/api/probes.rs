@@ -3,12 +3,12 @@ use std::{sync::Arc, time::Duration};
 use axum::{
     Router,
     extract::State,
-    http::{HeaderMap, StatusCode, header},
+    http::{StatusCode, header, request::Parts},
     response::IntoResponse,
     routing::get,
 };
 
-use super::{call::Api, connect, gate::TokenGate, metrics};
+use super::{call::Api, gate::TokenGate, metrics};
 
 /// A replica that cannot confirm within this time that it is up to date is not ready; two failed probes
 /// stay below the two seconds after which a cut-off follower must say so.
@@ -23,10 +23,10 @@ pub fn probes(api: Arc<Api>) -> Router {
 
 /// The same, where `/metrics` is only for those whom `gate` lets read the whole fleet.
 pub fn probes_behind(api: Arc<Api>, gate: Arc<TokenGate>) -> Router {
-    let metrics = get(|State(api): State<Arc<Api>>, headers: HeaderMap| async move {
-        match gate.admit_reader(&headers) {
+    let metrics = get(|State(api): State<Arc<Api>>, parts: Parts| async move {
+        match gate.admit_reader(&parts.headers) {
             Ok(()) => expose(State(api)).await.into_response(),
-            Err(status) => connect::refusal(status),
+            Err(status) => gate.refuse(&parts, status).await,
         }
     });
     let metrics = Router::new().route("/metrics", metrics).with_state(Arc::clone(&api));

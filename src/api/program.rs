@@ -6,7 +6,7 @@ use axum::{
     Router,
     body::Body,
     extract::{Query, State},
-    http::{HeaderMap, Response, header},
+    http::{Response, header, request::Parts},
     response::IntoResponse as _,
     routing::get,
 };
@@ -44,10 +44,13 @@ pub fn program(gate: Arc<TokenGate>) -> Router {
 
 async fn send(
     State(program): State<Arc<Program>>,
-    headers: HeaderMap,
+    parts: Parts,
     Query(wanted): Query<Wanted>,
 ) -> Response<Body> {
-    match open(&program, &headers, &wanted).await {
+    if let Err(status) = program.gate.admit_any(&parts.headers) {
+        return program.gate.refuse(&parts, status).await;
+    }
+    match open(&program, &wanted).await {
         Ok((length, body)) => {
             let kind = (header::CONTENT_TYPE, "application/octet-stream".to_owned());
             ([kind, (header::CONTENT_LENGTH, length.to_string())], Body::from_stream(body))
@@ -59,10 +62,8 @@ async fn send(
 
 async fn open(
     program: &Program,
-    headers: &HeaderMap,
     wanted: &Wanted,
 ) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + use<>), Status> {
-    program.gate.admit_any(headers)?;
     if !wanted.arch.is_empty() && wanted.arch != ARCH {
         return Err(Status::not_found(format!(
             "this replica runs on {ARCH}, and has no program for {}; set agent_package of the pool to a package for it",

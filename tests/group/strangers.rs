@@ -1,9 +1,13 @@
 //! Credentials of another group.
 
-use std::fs;
+use std::{fs, time::Duration};
 
-use navarch::client::{CallOptions, rpc::RegisterNode};
-use navarch_chaos::proc::{Group, GroupOptions};
+use futures::future::join_all;
+use navarch::client::{CallOptions, Client, ClientOptions, rpc::RegisterNode};
+use navarch_chaos::{
+    proc::{Group, GroupOptions, http},
+    wait::until,
+};
 use navarch_proto::api;
 use tonic::Code;
 
@@ -69,4 +73,40 @@ async fn credentials_of_another_group_admit_nobody() {
     }
     let posing = client(&turn, &other, &secret);
     assert_eq!(condemn(&posing, "node-a").await, Some(Code::Unauthenticated));
+}
+
+/// Without it tokens could be tried at full speed on a plain route, or at a replica that is cut off.
+#[tokio::test]
+async fn many_unknown_tokens_are_answered_late() {
+    const SHORTEST_DELAY: Duration = Duration::from_millis(500);
+    const LIMIT: Duration = Duration::from_secs(60);
+    let turn = Turn::take().await;
+    let (host, mut group) = (&turn.host, guarded(&turn).await);
+    let address = group.addresses().remove(0);
+
+    let begun = host.clock.now();
+    let answers = join_all((0..30).map(|_| http::get(host, &address, "/v1/program", LIMIT))).await;
+    assert!(answers.into_iter().all(|answer| answer.unwrap().status == 401));
+    assert!(host.clock.now().since(begun) >= SHORTEST_DELAY);
+
+    group.kill(1).await.unwrap();
+    group.kill(2).await.unwrap();
+    let options = ClientOptions {
+        token: Some(format!("nvn_{}_a", "0".repeat(64)).into()),
+        ..ClientOptions::new(host.clock.clone(), host.spawner.clone())
+    };
+    let stranger = Client::new(&[address], options).unwrap();
+    let once = CallOptions { tries: 1, attempt_timeout: LIMIT, ..CallOptions::within(LIMIT) };
+    let is_sent_away = || async {
+        let answer =
+            stranger.call::<RegisterNode>(api::RegisterNodeRequest::default(), &once).await;
+        let said = answer.map(drop).unwrap_err().to_string();
+        if said.contains("call another replica") { Ok(()) } else { Err(said) }
+    };
+    until(host, "a replica that is cut off", LIMIT, is_sent_away).await.unwrap();
+    let begun = host.clock.now();
+    for answer in join_all((0..30).map(|_| is_sent_away())).await {
+        answer.unwrap();
+    }
+    assert!(host.clock.now().since(begun) >= SHORTEST_DELAY);
 }
