@@ -3,8 +3,7 @@ use std::{cell::OnceCell, sync::Arc};
 use navarch_fleet::{BreakerKey, FleetState, Instance, LogTime, Node};
 
 use crate::controllers::{
-    breaker::failure_ratios::FailureRatios,
-    breaker::heartbeats::{HeartbeatSnapshot, NodeHeartbeat},
+    breaker::failure_ratios::FailureRatios, breaker::heartbeats::HeartbeatSnapshot,
     breaker::missing_instances::MissingInstances,
 };
 use crate::liveness::Liveness;
@@ -52,8 +51,7 @@ impl<'a> BreakerCheck<'a> {
     fn seen(&self) -> &FailureRatios<'a> {
         self.seen.get_or_init(|| {
             let heartbeats = HeartbeatSnapshot::new(self.fleet, self.parts, self.now_ms);
-            let heard: Vec<NodeHeartbeat<'a>> = heartbeats.nodes().collect();
-            FailureRatios::of(self.fleet, &heard, self.now_ms)
+            FailureRatios::of(self.fleet, heartbeats.nodes(), self.now_ms)
         })
     }
 }

@@ -8,7 +8,7 @@ use navarch_proto::fleet::{self, BreakerForce, OverrideBreaker, RecordBreaker, p
 
 use crate::controllers::{
     breaker::failure_ratios::{BreakerAssessment, FEW, FailureRatios},
-    breaker::heartbeats::{HeartbeatSnapshot, NodeHeartbeat},
+    breaker::heartbeats::HeartbeatSnapshot,
     breaker::missing_instances::MissingInstances,
     periods::{IDLE_PERIOD, heartbeat_check_period},
 };
@@ -43,8 +43,7 @@ impl Breaker {
         }
         let heartbeats =
             HeartbeatSnapshot::new(fleet, (&self.liveness, &self.missing_instances), now_ms);
-        let heard: Vec<NodeHeartbeat<'_>> = heartbeats.nodes().collect();
-        let failure_ratios = FailureRatios::of(fleet, &heard, now_ms);
+        let failure_ratios = FailureRatios::of(fleet, heartbeats.nodes(), now_ms);
         let mut judged: Vec<(BreakerKey, BreakerAssessment)> = failure_ratios
             .groups()
             .map(|group| (group.key.clone(), failure_ratios.judge(group)))

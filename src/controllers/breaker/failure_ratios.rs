@@ -105,7 +105,7 @@ impl Group {
 impl<'a> FailureRatios<'a> {
     pub(in crate::controllers) fn of(
         fleet: &'a FleetState,
-        heard: &[NodeHeartbeat<'a>],
+        heard: impl IntoIterator<Item = NodeHeartbeat<'a>>,
         now_ms: u64,
     ) -> Self {
         let window_ms = fleet.settings().breaker_window_ms;
@@ -129,10 +129,10 @@ impl<'a> FailureRatios<'a> {
             }
             let pool = pool_of(one.node);
             let new = || Group::of(fleet, BreakerKey::pool(pool), now_ms);
-            failure_ratios.pools.entry(pool).or_insert_with(new).count(one);
+            failure_ratios.pools.entry(pool).or_insert_with(new).count(&one);
             let new = || Group::of(fleet, BreakerKey::zone(&one.node.zone_key()), now_ms);
-            failure_ratios.zones.entry(zone_of(one.node)).or_insert_with(new).count(one);
-            failure_ratios.whole.count(one);
+            failure_ratios.zones.entry(zone_of(one.node)).or_insert_with(new).count(&one);
+            failure_ratios.whole.count(&one);
         }
         failure_ratios
     }

@@ -9,6 +9,7 @@ use crate::controllers::breaker::missing_instances::MissingInstances;
 use crate::liveness::{self, Beat, Liveness};
 
 /// A node as the leader hears it.
+#[derive(Clone, Copy)]
 pub(in crate::controllers) struct NodeHeartbeat<'a> {
     pub(in crate::controllers) node: &'a Node,
     /// The latest of its last heartbeat, its registration and the opening of the session.

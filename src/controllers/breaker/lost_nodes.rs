@@ -77,7 +77,7 @@ impl LostNodes {
             return Vec::new();
         }
         let heard: Vec<_> = heartbeats.nodes().collect();
-        let failure_ratios = FailureRatios::of(fleet, &heard, now_ms);
+        let failure_ratios = FailureRatios::of(fleet, heard.iter().copied(), now_ms);
         let now = LogTime::from_ms(now_ms);
         let timeouts = if failure_ratios.is_lonely() { LONELY_TIMEOUTS } else { 1 };
         let mut left: BTreeMap<Option<PoolName>, usize> = BTreeMap::new();
