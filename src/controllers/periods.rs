@@ -12,7 +12,7 @@ pub(super) const BUSY_PERIOD: Duration = Duration::from_secs(1);
 pub(super) const IDLE_PERIOD: Duration = Duration::from_secs(5);
 
 /// How often a controller checks the heartbeats of all `nodes`. A check takes about 1 us a node, so one for each 10 us keeps it
-/// to a tenth of a core. There are at least ten checks in a heartbeat interval, and at most one a second.
+/// to a tenth of a core. The period is one second, or longer up to a tenth of the heartbeat interval.
 pub(super) fn heartbeat_check_period(settings: &Settings, nodes: usize) -> Duration {
     let by_cost = Duration::from_micros((nodes as u64).saturating_mul(10));
     let interval = Duration::from_millis(interval_hint_ms(settings, nodes).into());

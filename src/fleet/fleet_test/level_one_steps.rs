@@ -1,9 +1,9 @@
 //! Steps of random histories that need level 1: its kinds of proposals, and its fields in older kinds.
 
 use navarch_proto::fleet::{
-    ActivateSpare, CreateToken, ForgetNodeSecret, HoldScaleDown, PoolSpec, RecordAdministration,
-    RecordAlert, RecordBackup, RecordSchedulerNodes, RenewNodeSecret, ReserveSpare, RevokeToken,
-    RotateToken, SchedulerNodeRecord, proposal::Kind,
+    ActivateSpare, Budget, CreateToken, ForgetNodeSecret, HoldScaleDown, PoolSpec,
+    RecordAdministration, RecordAlert, RecordBackup, RecordSchedulerNodes, RenewNodeSecret,
+    ReserveSpare, RevokeToken, RotateToken, SchedulerNodeRecord, Workload, proposal::Kind,
 };
 use prost::bytes::Bytes;
 
@@ -130,6 +130,15 @@ fn fill_pool(pool: &mut PoolSpec, number: u8) {
     pool.repair = vec!["reset-gpu".to_owned(), "replace".to_owned()];
     if number.is_multiple_of(3) {
         pool.preflight = "quick".to_owned();
+    }
+    if number.is_multiple_of(2) {
+        pool.budget =
+            Some(Budget { dollars_a_month: 5_000.0, at_percent: vec![80, 100], hold: number > 4 });
+        pool.workload = Some(Workload {
+            partition: "gpu".to_owned(),
+            node_labels: [("pool".to_owned(), pool.name.clone())].into(),
+            drain_deadline_ms: u64::from(number) * 60_000,
+        });
     }
     if pool.name == "a" {
         pool.spares = 1;

@@ -43,19 +43,21 @@ impl Ours {
     }
 
     /// Waits for the replica that leads in the place of `old`.
-    async fn successor(&self, old: usize) -> Result<usize, ChaosError> {
+    async fn successor(&self, old: usize) -> Result<(), ChaosError> {
         until(&self.host, "another leader", LIMIT, || async {
             let leader = self.group.leader(LIMIT).await.map_err(|error| error.to_string())?;
-            if leader == old { Err("the old one leads".to_owned()) } else { Ok(leader) }
+            if leader == old { Err("the old one leads".to_owned()) } else { Ok(()) }
         })
         .await
     }
 
-    /// When the first pass of a controller of `leader` ended, milliseconds since the Unix epoch. Each controller's
+    /// When the first pass of a controller of the leader ended, milliseconds since the Unix epoch. Each controller's
     /// last pass is told, and some rest for so long that theirs is the first.
-    async fn first_pass(&self, leader: usize, since_ms: u64) -> Result<u64, ChaosError> {
-        let client = self.group.client_of(leader);
+    async fn first_pass(&self, since_ms: u64) -> Result<u64, ChaosError> {
         until(&self.host, "a controller's first pass", LIMIT, || async {
+            // Asked each time, because a second election can follow the first.
+            let leader = self.group.leader(LIMIT).await.map_err(|error| error.to_string())?;
+            let client = self.group.client_of(leader);
             let options = CallOptions { stale: true, ..CallOptions::within(LIMIT) };
             let request = api::GetFleetStatusRequest::default();
             let answer = client.call::<GetFleetStatus>(request, &options).await;
@@ -143,8 +145,8 @@ impl Subject for Ours {
     }
 
     async fn phases(&self, wall_ms: u64, old: usize) -> Result<Phases, ChaosError> {
-        let leader = self.successor(old).await?;
-        let acted_ms = self.first_pass(leader, wall_ms).await?;
+        self.successor(old).await?;
+        let acted_ms = self.first_pass(wall_ms).await?;
         let election = self.elections.first(wall_ms)?;
         let fault_us = i64::try_from(wall_ms).unwrap_or(i64::MAX).saturating_mul(1_000);
         let micros = |us: i64| Duration::from_micros(u64::try_from(us).unwrap_or(0));

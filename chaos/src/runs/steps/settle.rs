@@ -6,6 +6,7 @@ use navarch::{
         rpc::{ListCommands, ListNodes, ListReplicas},
     },
     fake_cloud::audit_log::Effect,
+    fleet::RepairAction,
 };
 use navarch_proto::api;
 
@@ -82,7 +83,7 @@ async fn finish_reboots(host: &Host, client: &Client, cloud: &str) -> Result<(),
 
 fn is_open_reboot(command: &api::CommandInfo) -> bool {
     matches!(command.state(), api::CommandState::Queued | api::CommandState::Delivered)
-        && command.parameters.get("name").is_some_and(|name| name == "reboot")
+        && command.parameters.get("name").is_some_and(|name| name == RepairAction::Reboot.name())
 }
 
 /// Waits until machines, records and targets agree, and judges the whole history. `stranger` is the machine that is
