@@ -120,7 +120,10 @@ debian() {
     cp /etc/resolv.conf /etc/hosts "$root/etc"
     chroot "$root" sh -ec 'cd /root && apt-get update && apt-get install --yes --no-install-recommends ./navarch_*.deb &&
         useradd --create-home somebody' >"$log" 2>&1 || fail "apt install"
-    [ "$(chroot "$root" stat --format '%U:%G %a' /etc/navarch)" = "root:navarch 750" ] || fail "who may read /etc/navarch"
+    [ "$(chroot "$root" stat --format '%U:%G %a' /etc/navarch/tls)" = "root:navarch 750" ] || fail "who may read /etc/navarch/tls"
+    install -m 644 /dev/null "$root/etc/navarch/ca.pem"
+    chroot --userspec=somebody "$root" sh -c 'cat /etc/navarch/ca.pem && ! ls /etc/navarch' >"$log" 2>&1 ||
+        fail "the agent's user must read /etc/navarch/ca.pem, and must not list that folder"
     say "apt has installed it"
     repairs "$root"
     dev_serves_apart /home/somebody "$root" somebody

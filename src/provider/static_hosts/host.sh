@@ -38,10 +38,10 @@ claim() {
     if [ -z "$user_data" ]; then return; fi
     printf '%s' "$user_data" >start
     chmod 700 start
-    # It outlives this session, and may wait for the network.
+    # It outlives this session, and may wait for the network. Its umask is the usual one, because the agent is not root.
     NAVARCH_CLAIM=$PWD setsid sh -c '
         echo "$(cat /proc/sys/kernel/random/boot_id) $$" >running
-        ./start
+        (umask 022; ./start)
         rm -f running' </dev/null >start.log 2>&1 &
 }
 

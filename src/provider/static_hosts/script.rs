@@ -47,7 +47,9 @@ impl Action<'_> {
 
 /// A script that writes `files`, runs the last step of all machines, and leaves behind what ends the agent again.
 pub(in crate::provider) fn agent_script(files: &[File<'_>]) -> String {
-    let mut script = "#!/bin/sh\nset -eu\nmkdir -p /etc/navarch\n".to_owned();
+    // The agent is not root, and reads `ca.pem` in this folder.
+    let mut script =
+        "#!/bin/sh\nset -eu\nmkdir -p /etc/navarch\nchmod a+x /etc/navarch\n".to_owned();
     for (path, mode, content) in files {
         let _ = writeln!(script, "(umask 077; printf '%s' {} >{path})", quoted(content));
         let _ = writeln!(script, "chmod {mode} {path}");
@@ -97,7 +99,10 @@ mod tests {
             let ended = command.output().unwrap();
             assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
         };
+        fs::create_dir(&etc).unwrap();
+        fs::set_permissions(&etc, fs::Permissions::from_mode(0o700)).unwrap();
         run("start");
+        assert_eq!(fs::metadata(&etc).unwrap().permissions().mode() & 0o777, 0o711);
         let environment = path("etc/agent.env");
         assert_eq!(fs::read_to_string(&environment).unwrap(), "A=\"it's\"\n");
         assert_eq!(fs::metadata(&environment).unwrap().permissions().mode() & 0o777, 0o600);
