@@ -1,6 +1,6 @@
 //! What new machines are told of this group.
 
-use std::{fs, path::Path, sync::Arc};
+use std::{fs, sync::Arc};
 
 use navarch_cluster::Replica;
 use x509_parser::pem::Pem;
@@ -56,14 +56,38 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
 fn private_authority(replica: &ReplicaConfig) -> Option<String> {
     let (public, peers) = replica.public_tls.as_ref().zip(replica.tls.as_ref())?;
     let ca = fs::read_to_string(&peers.ca).ok()?;
-    let authority = names(&peers.ca)?.1;
-    (names(&public.cert)?.0 == authority).then_some(ca)
+    is_issued_by(&fs::read(&public.cert).ok()?, ca.as_bytes()).then_some(ca)
 }
 
-/// Who signed the first certificate of a file, and whose it is.
-fn names(path: &Path) -> Option<(Vec<u8>, Vec<u8>)> {
-    let pem = Pem::iter_from_buffer(&fs::read(path).ok()?).next()?.ok()?;
-    let certificate = pem.parse_x509().ok()?;
-    let raw = |name: &x509_parser::x509::X509Name<'_>| name.as_raw().to_vec();
-    Some((raw(certificate.issuer()), raw(certificate.subject())))
+/// Whether one of `authorities` issued the first certificate of `chain`. There are two while the authority is changed.
+fn is_issued_by(chain: &[u8], authorities: &[u8]) -> bool {
+    let Some((issuer, _)) = names(chain).next() else { return false };
+    names(authorities).any(|(_, subject)| subject == issuer)
+}
+
+/// The issuer and the subject of each certificate in a PEM file.
+fn names(file: &[u8]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
+    Pem::iter_from_buffer(file).map_while(Result::ok).filter_map(|pem| {
+        let certificate = pem.parse_x509().ok()?;
+        Some((certificate.issuer().as_raw().to_vec(), certificate.subject().as_raw().to_vec()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use rcgen::{CertificateParams, DnType, KeyPair};
+
+    use super::*;
+
+    /// Without it machines that are bought while the authority is changed would trust no replica.
+    #[test]
+    fn every_authority_of_the_file_counts() {
+        let [old, new] = ["old", "new"].map(|name| {
+            let mut params = CertificateParams::default();
+            params.distinguished_name.push(DnType::CommonName, name);
+            params.self_signed(&KeyPair::generate().unwrap()).unwrap().pem()
+        });
+        assert!(is_issued_by(new.as_bytes(), format!("{old}{new}").as_bytes()));
+        assert!(!is_issued_by(new.as_bytes(), old.as_bytes()));
+    }
 }
