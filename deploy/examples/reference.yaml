@@ -94,6 +94,7 @@ providers:
     max_calls_per_second: 50              # default
     max_concurrent_calls: 32              # default, of ordering and of giving back each
     launches_per_minute: 600              # default what the cloud's documents allow
+    mode: buy                             # default; observe: nothing is bought or terminated
   toy: {type: fake, url: "http://127.0.0.1:9000", gpu_count: 8}
   lambda:
     type: lambda

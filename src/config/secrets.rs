@@ -64,6 +64,12 @@ fn origin(url: &str) -> Option<Origin> {
     Some((scheme, uri.host()?.to_ascii_lowercase(), uri.port_u16().unwrap_or(usual)))
 }
 
+fn forbidden(variable: &str, url: &str) -> String {
+    format!(
+        "server.secrets does not let {variable} go to {url}; add that to the file of every replica, and restart it"
+    )
+}
+
 impl SecretRules {
     /// Whether the value of `variable` may be sent to `url`; an empty name or url is no call.
     pub(crate) fn check(&self, variable: &str, url: &str) -> Result<(), String> {
@@ -75,9 +81,7 @@ impl SecretRules {
         if listed.is_some_and(|(origins, origin)| origins.contains(&origin)) {
             return Ok(());
         }
-        Err(format!(
-            "server.secrets does not let {variable} go to {url}; add that to the file of every replica, and restart it"
-        ))
+        Err(forbidden(variable, url))
     }
 
     /// The same for a cloud, by the credentials that its type goes by. At its usual address it may have its usual ones.
@@ -90,7 +94,8 @@ impl SecretRules {
             ("gcp", _) => ("GOOGLE_APPLICATION_CREDENTIALS", spec.url.as_str()),
             _ => (spec.token_env.as_str(), spec.url.as_str()),
         };
-        self.check(variable, url)
+        self.check(variable, url)?;
+        spec.hosts.iter().try_for_each(|host| self.check(&host.bmc_password_env, &host.bmc_url))
     }
 
     /// The same for a workload system: each `${VARIABLE}` in its headers is sent to all of its urls.
@@ -114,13 +119,21 @@ impl SecretRules {
         Ok(())
     }
 
-    /// The same for whoever is told of alerts. A url that is a secret itself goes to nobody else.
-    pub(crate) fn check_notifications(&self, spec: &NotificationsSpec) -> Result<(), String> {
+    /// The same for notifications. `secret_url` is the value of `url_env`, which no message shows.
+    pub(crate) fn check_notifications(
+        &self,
+        spec: &NotificationsSpec,
+        secret_url: Option<&str>,
+    ) -> Result<(), String> {
         let texts = spec.headers.values().chain([&spec.template]);
         let parts = texts.flat_map(|value| value.split("${").skip(1));
-        parts
-            .filter_map(|part| part.split_once('}'))
-            .try_for_each(|(variable, _)| self.check(variable, &spec.url))
+        parts.filter_map(|part| part.split_once('}')).try_for_each(|(variable, _)| match secret_url
+        {
+            Some(url) => self
+                .check(variable, url.trim())
+                .map_err(|_| forbidden(variable, &format!("the url in {}", spec.url_env))),
+            None => self.check(variable, &spec.url),
+        })
     }
 
     /// The same for a Prometheus server.
@@ -140,7 +153,7 @@ impl SecretRules {
         clouds
             .chain(notifier.into_iter().chain(notifiers).map(|spec| self.check_notifier(spec)))
             .chain(prometheus.map(|spec| self.check_prometheus(spec)))
-            .chain(notifications.map(|spec| self.check_notifications(spec)))
+            .chain(notifications.map(|spec| self.check_notifications(spec, None)))
             .filter_map(Result::err)
             // The warning names the key itself.
             .map(|what| what.trim_start_matches("server.secrets ").to_owned())
@@ -205,6 +218,28 @@ mod tests {
                 ..ProviderSpec::default()
             };
             assert_eq!(rules.check_provider(&spec).is_ok(), may, "{kind} {variable} {url}");
+        }
+    }
+
+    /// Without it any variable could leave as the password of a host, or in a notification.
+    #[test]
+    fn hosts_and_secret_urls_are_checked_too() {
+        let rules = rules("server: {secrets: {KEY: [https://listed.example]}}");
+        let notifications = NotificationsSpec {
+            url_env: "HOOK".to_owned(),
+            template: "${KEY}".to_owned(),
+            ..NotificationsSpec::default()
+        };
+        for (url, may) in [("https://listed.example/x", true), ("https://other.example/x", false)] {
+            let host = navarch_proto::fleet::StaticHost {
+                bmc_url: url.to_owned(),
+                bmc_password_env: "KEY".to_owned(),
+                ..Default::default()
+            };
+            let provider = ProviderSpec { hosts: vec![host], ..ProviderSpec::default() };
+            assert_eq!(rules.check_provider(&provider).is_ok(), may, "{url}");
+            let refusal = rules.check_notifications(&notifications, Some(url)).err();
+            assert_eq!(refusal, (!may).then(|| forbidden("KEY", "the url in HOOK")));
         }
     }
 

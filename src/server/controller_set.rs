@@ -86,7 +86,8 @@ pub(super) fn make(
 /// Makes whoever is told of alerts, with what may be sent there.
 fn webhook(clock: Clock, (environment, rules): (Environment, SecretRules)) -> BuildWebhook {
     Arc::new(move |spec| {
-        rules.check_notifications(spec).map_err(NotifyError::Failed)?;
+        let secret_url = (!spec.url_env.is_empty()).then(|| environment(&spec.url_env)).flatten();
+        rules.check_notifications(spec, secret_url.as_deref()).map_err(NotifyError::Failed)?;
         AlertWebhook::new(spec.clone(), clock.clone(), Arc::clone(&environment))
     })
 }

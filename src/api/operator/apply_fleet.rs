@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use navarch_fleet::FleetState;
 use navarch_proto::{
     api::{ApplyFleetRequest, ApplyFleetResponse, TokenRole},
-    fleet::{ApplyFleetSpec, Bootstrap, FleetSpec, NotifierSpec, proposal::Kind},
+    fleet::{ApplyFleetSpec, Bootstrap, FleetSpec, NotifierSpec, ProviderSpec, proposal::Kind},
 };
 use tonic::Status;
 
@@ -12,6 +12,20 @@ use crate::{
     config,
     health::Policy,
 };
+
+/// The options of a provider that an operator may change. All others are for admins, so that a new option is covered too.
+const OPERATOR_OPTIONS: [&str; 10] = [
+    "disk_gb",
+    "disk_type",
+    "gpus",
+    "kind",
+    "launches_per_minute",
+    "mode",
+    "node_selectors",
+    "prices",
+    "regions",
+    "schedule_timeout",
+];
 
 /// Replaces the fleet's configuration by a file's, or tells what that would change.
 pub(in crate::api) async fn apply_fleet(
@@ -79,13 +93,10 @@ fn require_known_destinations(
 
 /// Each address with what is sent there, and the place in the file that names it.
 fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
-    let providers = spec.providers.iter().map(|provider| {
-        let sent = [&provider.url, &provider.token_env, &provider.api_key_env, &provider.ca_file];
-        let options = ["credentials", "credentials_file", "metadata_url", "profile", "kubeconfig"];
-        let options = options.map(|key| provider.options.get(key).map_or("", String::as_str));
-        let sent = [sent.map(String::as_str).join(" "), options.join(" ")].concat();
-        (format!("providers.{}", provider.name), sent.trim().to_owned())
-    });
+    let providers = spec.providers.iter().flat_map(provider_destinations);
+    // A key that one pool has may be given to another pool.
+    let ssh_keys = spec.pools.iter().flat_map(|pool| &pool.ssh_keys);
+    let ssh_keys = ssh_keys.map(|key| ("ssh_keys".to_owned(), key.clone()));
     let pools = spec.pools.iter().filter_map(|pool| {
         let prometheus = pool.metrics.as_ref()?.prometheus.as_ref()?;
         let sent = [&prometheus.url, &prometheus.token_env, &prometheus.password_env];
@@ -116,6 +127,7 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         ))
     });
     providers
+        .chain(ssh_keys)
         .chain(pools)
         .chain(set_ups)
         .chain(first_boots)
@@ -123,6 +135,31 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         .chain(of_server)
         .chain(of_pools)
         .collect()
+}
+
+/// A provider's own address, and those of its hosts.
+fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
+    let fields = [
+        ("url", &provider.url),
+        ("token_env", &provider.token_env),
+        ("api_key_env", &provider.api_key_env),
+        ("ca_file", &provider.ca_file),
+    ];
+    let options = provider.options.iter().map(|(key, value)| (key.as_str(), value));
+    let options = options.filter(|(key, _)| {
+        !OPERATOR_OPTIONS.contains(&key.split_once('.').map_or(*key, |(block, _)| block))
+    });
+    let set = fields.into_iter().chain(options).filter(|(_, value)| !value.is_empty());
+    let sent = set.map(|entry| format!("{entry:?}")).collect::<Vec<_>>().concat();
+    let place = format!("providers.{}", provider.name);
+    let hosts = provider.hosts.iter().map(|host| {
+        let controller = [&host.bmc_url, &host.bmc_user, &host.bmc_password_env];
+        (
+            format!("{place}.hosts"),
+            format!("{} {} {controller:?} {sent}", host.address, host.ssh_port),
+        )
+    });
+    hosts.chain([(place.clone(), sent.clone())]).collect()
 }
 
 /// All of a notifier but its type and time-out, so that a new key is covered too; empty: it calls nobody.
@@ -162,9 +199,36 @@ mod destination_tests {
             "notifier: {type: slurm, slurm: {url: 'http://slurm.example', token_env: T}}",
             "notifier: {type: kubernetes}",
             "agent_package: 'https://packages.example/a.deb'",
+            "ssh_keys: [mine]",
         ] {
             assert!(of(key).difference(&of("")).any(|(_, sent)| !sent.is_empty()), "{key}");
         }
         assert_eq!(of("min_nodes: 1"), of(""));
+    }
+
+    /// Without it an operator could run a command as root on hosts, or have any secret sent as a password.
+    #[test]
+    fn hosts_and_images_are_for_admins() {
+        let of = |provider: &str| {
+            let text = format!("providers: {{c: {{{provider}}}}}");
+            destinations(&crate::config::parse(&text, "fleet.yaml").unwrap().fleet)
+        };
+        let hosts =
+            "type: static, ssh_known_hosts_path: /k, hosts: [{address: a, instance_type: t}]";
+        let cloud = "type: aws, region: us-east-1";
+        for (provider, old, new, needs_admin) in [
+            (hosts, "static", "static, wipe_command: id", true),
+            (hosts, "ssh_known_hosts_path: /k,", "", true),
+            (hosts, "address: a", "address: b", true),
+            (hosts, "t}", "t, bmc_url: 'https://b', bmc_user: u, bmc_password_env: KEY}", true),
+            (hosts, "t}", "t, out_of_service: true}", false),
+            (cloud, "aws", "aws, images: {us-east-1: ami-1}", true),
+            (cloud, "aws", "aws, instance_profile: root", true),
+            (cloud, "aws", "aws, disk_gb: 500, prices: {p5.48xlarge: 55}", false),
+        ] {
+            let (before, after) = (of(provider), of(&provider.replace(old, new)));
+            let is_new = after.difference(&before).any(|(_, sent)| !sent.is_empty());
+            assert_eq!(is_new, needs_admin, "{old} to {new}");
+        }
     }
 }
