@@ -3,22 +3,29 @@
 set -eu
 . /etc/navarch/agent.env
 program=/usr/bin/navarch
+# A download that stalls is given up, so that the next replica is asked.
 get() {
-    set -- --fail --silent --show-error --location --connect-timeout 10 "$@"
-    if [ -e /etc/navarch/ca.pem ]; then set -- --cacert /etc/navarch/ca.pem "$@"; fi
-    curl "$@"
+    curl --fail --silent --show-error --location --connect-timeout 10 --speed-limit 1000 --speed-time 30 "$@"
+}
+from_replica() {
+    if [ -e /etc/navarch/ca.pem ]; then set -- --cacert /etc/navarch/ca.pem; fi
+    for server in $(echo "$NAVARCH_SERVER" | tr , ' '); do
+        # A program that does not run here, such as one for a newer glibc, is not kept.
+        get -o "$program.new" "$@" -H "authorization: Bearer $NAVARCH_AGENT_TOKEN" "$server/v1/program?arch=$(uname -m)" &&
+            chmod 755 "$program.new" && "$program.new" --version && mv "$program.new" "$program" && return
+    done
+}
+from_package() {
+    get -o /tmp/navarch.deb "$NAVARCH_AGENT_PACKAGE" || return
+    # A new image may have no package lists, and dpkg is often locked at the first boot.
+    apt-get install -y /tmp/navarch.deb || apt-get update
 }
 until [ -x "$program" ]; do
-    if [ -n "$NAVARCH_AGENT_PACKAGE" ]; then
-        curl -fsSL "$NAVARCH_AGENT_PACKAGE" -o /tmp/navarch.deb && apt-get install -y /tmp/navarch.deb && continue
-    fi
-    for server in $(echo "$NAVARCH_SERVER" | tr , ' '); do
-        if get -H "authorization: Bearer $NAVARCH_AGENT_TOKEN" -o "$program.new" "$server/v1/program?arch=$(uname -m)"; then
-            chmod 755 "$program.new" && mv "$program.new" "$program" && break
-        fi
-    done
+    if [ -n "$NAVARCH_AGENT_PACKAGE" ]; then from_package; else from_replica; fi || true
     [ -x "$program" ] || sleep 10
 done
 groupadd --force --system navarch-repair
 systemctl daemon-reload
-systemctl enable --now navarch-agent
+systemctl enable navarch-agent
+# An agent that runs already has to read its new identity.
+systemctl restart navarch-agent

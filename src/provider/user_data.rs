@@ -145,6 +145,10 @@ fn cloud_config(files: &[File<'_>]) -> String {
 }
 
 #[cfg(test)]
+#[path = "install_agent_test.rs"]
+mod install_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

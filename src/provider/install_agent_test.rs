@@ -1,0 +1,51 @@
+//! The script that installs the agent, in a folder of its own.
+
+use std::{fs, process::Command};
+
+/// Stand-ins for what would change this machine. The first `apt-get install` finds dpkg locked.
+const MACHINE: &str = r#"
+curl() {
+    while [ "$1" != -o ]; do shift; done
+    case "$*" in
+        *//down/*) return 7 ;;
+        *//unfit/*) printf '#!/bin/sh\nexit 1' >"$2" ;;
+        *) printf '#!/bin/sh\necho program' >"$2" ;;
+    esac
+}
+apt_get() {
+    echo "apt-get $1"
+    if [ "$1" = update ]; then touch unlocked; else [ -e unlocked ] && install "$3" navarch; fi
+}
+sleep() { echo sleep; mkdir slept || exit; }
+groupadd() { :; }
+systemctl() { echo "$1"; }
+"#;
+
+/// Without it a machine could keep a program that does not run, or get another build than the pool's package.
+#[test]
+fn a_failed_install_is_tried_again_from_the_same_kind_of_source() {
+    for (package, steps) in [
+        ("", "program\n"),
+        ("https://packages/a.deb", "apt-get install\napt-get update\nsleep\napt-get install\n"),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let environment = format!(
+            "NAVARCH_SERVER=https://down,https://unfit,https://good NAVARCH_AGENT_TOKEN=t NAVARCH_AGENT_PACKAGE={package}"
+        );
+        fs::write(folder.path().join("agent.env"), environment).unwrap();
+        let mut script = super::INSTALL.replace("apt-get", "apt_get");
+        for path in ["/etc/navarch/", "/usr/bin/", "/tmp/"] {
+            script = script.replace(path, "./");
+        }
+        let ended = Command::new("sh")
+            .args(["-c", &format!("{MACHINE}{script}")])
+            .current_dir(&folder)
+            .output()
+            .unwrap();
+        assert!(ended.status.success(), "{ended:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&ended.stdout),
+            format!("{steps}daemon-reload\nenable\nrestart\n")
+        );
+    }
+}
