@@ -6,7 +6,7 @@ use futures::future::join_all;
 use navarch::client::{CallOptions, Client, ClientOptions, rpc::RegisterNode};
 use navarch_chaos::{
     proc::{Group, GroupOptions, http},
-    wait::until,
+    until,
 };
 use navarch_proto::api;
 use tonic::Code;

@@ -63,7 +63,8 @@ impl Agents {
     ) -> Result<Self, ChaosError> {
         let clients: Vec<Client> = (0..nodes.div_ceil(AGENTS_A_CLIENT))
             .map(|_| {
-                let options = client_options(host.clock.clone(), Arc::clone(&host.spawner));
+                let mut options = client_options(host.clock.clone(), Arc::clone(&host.spawner));
+                options.network = Arc::clone(&host.network);
                 Ok(Client::new(addresses, options)?)
             })
             .collect::<Result<_, ChaosError>>()?;

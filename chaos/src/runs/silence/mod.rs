@@ -3,12 +3,12 @@
 //! | file | holds |
 //! |---|---|
 //! | `agents` | what beats: the agent's loop over the agent's client |
-//! | `gate` | the network before each replica, which is cut |
+//! | `network` | the agents' network, which is cut |
 
 mod agents;
-mod gate;
+mod network;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use clap::Args;
 use navarch::{
@@ -19,7 +19,7 @@ use navarch_host::Instant;
 use navarch_proto::api;
 use serde::Serialize;
 
-use self::{agents::Agents, gate::Gate};
+use self::{agents::Agents, network::AgentNetwork};
 use super::progress;
 use crate::{
     error::ChaosError,
@@ -96,12 +96,10 @@ pub async fn silence(
 ) -> Result<SilenceReport, ChaosError> {
     let group = Group::start(host, prepared(group, options)).await?;
     let client = group.client()?;
-    let mut gates = Vec::new();
-    for address in group.addresses() {
-        gates.push(Gate::before(address, &host.spawner).await?);
-    }
-    let addresses: Vec<_> = gates.iter().map(|gate| gate.address().to_owned()).collect();
-    let agents = Agents::start(host, &addresses, (options.nodes, options.interval)).await?;
+    let network = Arc::new(AgentNetwork::default());
+    let agents_host = Host { network: network.clone(), ..host.clone() };
+    let agents =
+        Agents::start(&agents_host, &group.addresses(), (options.nodes, options.interval)).await?;
     progress::say(1, STEPS, "registered");
     let began = host.clock.now() + options.interval;
     host.clock.sleep_until(began + options.interval * 2).await;
@@ -111,11 +109,11 @@ pub async fn silence(
     progress::say(2, STEPS, "beating");
 
     let cut_at = host.clock.now();
-    gates.iter().for_each(Gate::shut);
+    network.cut();
     let breaker = watch_breaker(host, &client, cut_at, cut_at + options.cut).await?;
     progress::say(3, STEPS, "silent");
     let healed = host.clock.now();
-    gates.iter().for_each(Gate::open);
+    network.heal();
     until(host, "the return of all nodes", LIMIT + options.interval * 4, || async {
         match agents.silent_since(healed) {
             0 => Ok(()),
