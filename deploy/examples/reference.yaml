@@ -39,6 +39,7 @@ server:
   require_token: false                    # default; true: nobody is answered without a token, but for probes
   metrics: open                           # default; anonymous: without series that name nodes; token: for those who may read the whole fleet
   secrets:                                # which variable of the environment may be sent where; default any anywhere, but our own tokens
+    BMC_PASSWORD: ["https://10.1.0.8"]
     RACK_TOKEN: ["https://machines.example"]
     LAMBDA_API_KEY: ["https://cloud.lambda.ai"]
     SLURM_TOKEN: ["https://slurm.example"]
