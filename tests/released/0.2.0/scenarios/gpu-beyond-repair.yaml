@@ -1,0 +1,26 @@
+name: gpu-beyond-repair
+description: >-
+  A GPU that neither a reset nor a restart mends. Its agent tries both, then the machine is replaced, once.
+duration: 3h
+config:
+  server: {heartbeat_interval: 30s, autoscale_interval: 1m, health_check_interval: 1m}
+  providers: {cloud: {type: fake}}
+  pools:
+    training: {provider: cloud, instance_type: h100-8x, min_nodes: 4, max_nodes: 5}
+timeline:
+  - {at: 20m, fail: {pool: training, nodes: 1, how: xid, xid: 95, mended_by: replace}}
+assertions:
+  - name: the agent tries the reset and the restart
+    at: 20m
+    within: 5m
+    event: {kind: command-finished, count: 2}
+  - name: then another machine takes its place
+    at: 25m
+    within: 30m
+    event: {kind: instance-terminated, count: 1}
+  - name: and everything serves
+    at: 1h
+    throughout: 1h
+    pool: {name: training, size: 4, healthy: 4}
+  - machines_bought: 5
+  - replacements: 1

@@ -1,0 +1,33 @@
+name: image-too-slow
+description: >-
+  An image takes 12 minutes to boot, and machines are given up after 10. The pool pays for a few of them, not for one after the
+  other; once the time-out is long enough it comes up.
+duration: 5h
+config:
+  server: {heartbeat_interval: 30s, autoscale_interval: 1m}
+  providers: {cloud: {type: fake}}
+  pools:
+    training: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 2, max_nodes: 4}
+clouds:
+  cloud: {boot_delay: 12m}
+timeline:
+  - at: 2h
+    apply:
+      config:
+        server: {heartbeat_interval: 30s, autoscale_interval: 1m}
+        instance_manager: {registration_timeout: 20m}
+        providers: {cloud: {type: fake}}
+        pools:
+          training: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 2, max_nodes: 4}
+assertions:
+  - name: a few machines are paid for, and not twelve an hour
+    at: 2h
+    machines_bought: {max: 8}
+  - name: the journal says that the next one waits
+    at: 0s
+    within: 1h
+    event: {kind: launch-backoff}
+  - name: with a longer time-out the pool comes up
+    at: 2h
+    within: 2h
+    pool: {name: training, size: 2, healthy: 2}

@@ -1,0 +1,31 @@
+name: refusing-provider
+description: >-
+  The first of two providers refuses every request for an hour, as where a key has expired. The pool grows at the second one;
+  what the first had sold before stays.
+duration: 2h
+config:
+  server: {heartbeat_interval: 30s, autoscale_interval: 30s}
+  providers: {ours: {type: fake}, other: {type: fake}}
+  pools:
+    training:
+      providers: [{name: ours}, {name: other}]
+      strategy: priority
+      instance_type: h100-8x
+      min_nodes: 2
+      max_nodes: 8
+timeline:
+  - {at: 20m, cloud_fault: {provider: ours, kind: refuses}}
+  - {at: 25m, scale: {pool: training, nodes: 5, hold: 2h}}
+  - {at: 1h20m, cloud_fault_ends: {provider: ours}}
+assertions:
+  - name: the pool has what it was scaled to, while the first provider refuses
+    at: 25m
+    within: 15m
+    pool: {name: training, size: 5, healthy: 5}
+  - name: it keeps that
+    at: 45m
+    throughout: 1h15m
+    pool: {name: training, size: 5, healthy: 5}
+  - machines_bought: 5
+  - lost_nodes: 0
+  - nothing_bought_twice: true

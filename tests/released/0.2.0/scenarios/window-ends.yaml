@@ -1,0 +1,31 @@
+name: window-ends
+description: >-
+  A schedule raises the minimum for the working hours, and nothing else moves the pool. When the window ends, so does what it bought.
+start: "2026-03-06T12:00:00Z"
+duration: 12h
+config:
+  server: {heartbeat_interval: 60s, heartbeat_timeout: 3m, autoscale_interval: 1m}
+  providers: {cloud: {type: fake}}
+  pools:
+    office:
+      provider: cloud
+      instance_type: a100-1x
+      min_nodes: 0
+      max_nodes: 10
+      autoscaling:
+        type: scheduled
+        schedule:
+          - {days: [monday, tuesday, wednesday, thursday, friday], start: 8, end: 18, min_nodes: 6, max_nodes: 10}
+assertions:
+  - name: on Friday afternoon there are six machines
+    at: 0s
+    within: 10m
+    pool: {name: office, size: 6, healthy: 6}
+  - name: none is paid for on Friday evening
+    at: 6h
+    within: 1h
+    pool: {name: office, size: 0}
+  - name: nor at night
+    at: 8h
+    throughout: 4h
+    pool: {name: office, size: 0}
