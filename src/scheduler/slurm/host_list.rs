@@ -63,7 +63,9 @@ fn numbers(ranges: &str, limit: usize) -> Result<Vec<String>, String> {
             text.parse::<u64>().map_err(|_| format!("{range:?} is no number and no range"))
         };
         let (from, to) = (number(first)?, number(last)?);
-        let more = usize::try_from(to.saturating_sub(from)).unwrap_or(usize::MAX);
+        let more =
+            to.checked_sub(from).ok_or_else(|| format!("{range:?} ends before it begins"))?;
+        let more = usize::try_from(more).unwrap_or(usize::MAX);
         if more.saturating_add(numbers.len()) >= limit {
             return Err(too_many());
         }
@@ -101,7 +103,15 @@ mod tests {
         ] {
             assert_eq!(expand(list).unwrap(), names, "{list}");
         }
-        for damaged in ["n[1", "n[[1]]", "n[a-b]", "n[0-4000000000]", "a[1-999]b[1-999]"] {
+        for damaged in [
+            "n[1",
+            "n[[1]]",
+            "n[a-b]",
+            "n[0-4000000000]",
+            "a[1-999]b[1-999]",
+            "n[11-3]",
+            "[11-3][]",
+        ] {
             assert!(expand(damaged).is_err(), "{damaged}");
         }
     }
