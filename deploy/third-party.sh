@@ -4,9 +4,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Lines of `NAME VERSION: LICENCE`; a crate that the tree shows twice is marked (*).
+# Lines of `NAME VERSION: LICENCE`; a crate that the tree shows twice is marked (*), and each of our own with its folder.
 crates=$(cargo tree --locked --package navarch --edges normal --prefix none --format '{p}: {l}' |
-    sed -e 's/ (\*)$//' -e '/^navarch/d' -e 's/ v\([0-9]\)/ \1/' -e 's/ (proc-macro)//' | LC_ALL=C sort --unique)
+    sed -e 's/ (\*)$//' -e '/ (\//d' -e 's/ v\([0-9]\)/ \1/' -e 's/ (proc-macro)//' | LC_ALL=C sort --unique)
 printf 'This program contains these libraries, each under the licence that it names:\n\n%s\n' "$crates"
 
 files=$(mktemp)
