@@ -1,7 +1,7 @@
 //! What heartbeats said last of each GPU, on the leader. It dies with the session, and is whole again after one heartbeat of each node.
 
 use std::{
-    collections::HashMap,
+    collections::BTreeMap,
     sync::{Mutex, PoisonError},
 };
 
@@ -21,9 +21,9 @@ struct Figures {
 /// When a heartbeat came, in milliseconds of LogTime, and what it said.
 type Last = (u64, Box<[Figures]>);
 
-/// By the numbers of nodes.
+/// By the numbers of nodes. No hash map: all heartbeats would wait while a large one grows.
 #[derive(Debug, Default)]
-pub(super) struct GpuFigures(Mutex<HashMap<u32, Last>>);
+pub(super) struct GpuFigures(Mutex<BTreeMap<u32, Last>>);
 
 impl GpuFigures {
     /// Takes over what a heartbeat at `now_ms` said.
