@@ -33,7 +33,8 @@ pub(super) fn check(
         known => {
             let known = known.as_ref().map_or("none", |known| known.as_str());
             Err(Status::permission_denied(format!(
-                "the machine of instance {order} is {known}, and it registers as {node_id}; start its agent with --node-id auto"
+                "the machine of instance {order} is {known}, and it registers as {node_id}; start its agent with --node-id auto, \
+                 or have the adapter return the name of each order as the machine's id"
             )))
         }
     }
