@@ -1,4 +1,4 @@
-//! What a new leader sends before it can commit.
+//! What a new leader sends and answers before it can commit.
 
 mod common;
 
@@ -15,6 +15,7 @@ use std::{
 use bytes::Bytes;
 use common::{Live, homes, leader, start_all, within};
 use futures::future::BoxFuture;
+use navarch_cluster::RelayError;
 use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use tokio_util::io::InspectWriter;
@@ -90,6 +91,31 @@ async fn a_new_leader_does_not_search_the_log_for_what_votes_have_told() {
     // Up to eight for each follower, and as many for one whose vote came when the leader led already. By halves it is eight
     // for each of five steps and each follower: a follower whose vote comes last of all is searched in that way.
     assert!(least <= 40, "as much as {least} entries was sent");
+}
+
+/// Without it a call that a follower relays as soon as it knows the new leader would be refused, and wait for a backoff.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_leader_takes_calls_that_come_before_its_first_quorum() {
+    let homes = homes(&["a", "b", "c"]);
+    let replicas = start_all(&homes).await;
+    let mut answered = 0;
+    for _ in 0..30 {
+        let leading = leader(&replicas).await;
+        let (old, new) = (&replicas[leading], &replicas[(leading + 1) % 3]);
+        let (mut leadership, id) = (old.replica.leadership(), new.id());
+        let relayed = old.clock.timeout_at(old.soon(), async {
+            let term = leadership.wait_for(|now| now.leader == Some(id)).await.unwrap().term;
+            (term, old.replica.relay(Bytes::from("call"), old.soon()).await)
+        });
+        let (relayed, _) = tokio::join!(relayed, old.replica.transfer_leader(Some(id), old.soon()));
+        // On a busy machine an election may take the place of the hand-over, or follow it.
+        let Ok((term, answer)) = relayed else { continue };
+        let now = *new.replica.leadership().borrow();
+        let still_leads = now.is_elected() && now.term == term;
+        assert!(!still_leads || answer != Err(RelayError::NotLeader), "refused in term {term}");
+        answered += u32::from(answer.is_ok());
+    }
+    assert!(answered > 0, "no call was answered");
 }
 
 async fn all_have(replicas: &[Live], entries: u64) {

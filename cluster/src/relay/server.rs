@@ -48,6 +48,7 @@ impl Follower {
     async fn read(self, first: Vec<peer::RelayCall>, mut batches: Streaming<peer::RelayBatch>) {
         let mut calls = first;
         loop {
+            self.wait_for_first_quorum().await;
             for call in calls {
                 // A follower that sends more than it was allowed waits, and with it its connection.
                 let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else {
@@ -64,6 +65,17 @@ impl Follower {
                 Some(Ok(batch)) => calls = batch.calls,
                 Some(Err(_)) | None => return,
             }
+        }
+    }
+
+    /// Followers know a new leader before their answers reach it. A call that is refused in that moment waits for a whole
+    /// backoff, because the follower sees no further change of leader.
+    async fn wait_for_first_quorum(&self) {
+        let mut leadership = self.context.leadership.subscribe();
+        if leadership.borrow().just_elected {
+            let answered = leadership.wait_for(|leadership| !leadership.just_elected);
+            // Without a quorum the calls are refused.
+            let _ = self.context.clock.timeout(self.context.lease(), answered).await;
         }
     }
 
