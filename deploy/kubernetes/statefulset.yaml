@@ -81,7 +81,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # A replica takes 3.2 KB a node, and keeps the log since the last snapshot in memory.
+          # A replica takes up to 3 KB a node (docs/benchmarks.md).
           resources:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {memory: 4Gi}
