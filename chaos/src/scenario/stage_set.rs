@@ -77,8 +77,13 @@ fn crew(machines: &Machines, alone: bool) -> FleetFile {
     let launches = if alone { ", min_ready_time: 1s, launch_backoff: 100ms" } else { "" };
     let budget = if alone { "\n    max_repurchases_per_hour: 100000" } else { "" };
     let Machines { least, most, .. } = machines;
-    let server =
-        ["heartbeat_interval: 500ms", "heartbeat_timeout: 5s", "autoscale_interval: 500ms"];
+    let server = [
+        "heartbeat_interval: 500ms",
+        "heartbeat_timeout: 5s",
+        "autoscale_interval: 500ms",
+        // A fault may open a breaker, which holds the pool below its target. It has to close while the run waits.
+        "breaker: {window: 30s}",
+    ];
     let sections = format!(
         "
 instance_manager: {{registration_timeout: 10s, stale_check_interval: 1s, retain_terminated: 1h, orphan_sweep_interval: 5s, orphan_min_age: 10s{launches}}}
