@@ -23,6 +23,10 @@ def listed(binary: Path, verb: tuple[str, ...] = ()) -> Iterator[str]:
     for flag in re.findall(either, needed):
         yield f"{typed}: needs {flag} or an argument"
     needed = re.sub(either, "", needed)
+    one_of = r"<(--[\w-]+)(?: <[^>]*>)?\|(--[\w-]+)(?: <[^>]*>)?>"
+    for first, second in re.findall(one_of, needed):
+        yield f"{typed}: needs {first} or {second}"
+    needed = re.sub(one_of, "", needed)
     for flag in re.findall(r"--[\w-]+", needed):
         yield f"{typed}: needs {flag}"
     unnamed = re.findall(r"<(?!COMMAND)[^>]*>", re.sub(r"--[\w-]+ <[^>]*>", "", needed))
@@ -40,12 +44,20 @@ def listed(binary: Path, verb: tuple[str, ...] = ()) -> Iterator[str]:
     for name in re.findall(r"^  (\S+)", commands[1] if commands else "", re.MULTILINE):
         if name != "help":
             yield from listed(binary, (*verb, name))
+    for alias in aliases(commands[1] if commands else ""):
+        yield f"{typed} {alias}"
+
+
+def aliases(help_text: str) -> list[str]:
+    """The other names of verbs or flags that a part of the help shows."""
+    lists = re.findall(r"\[alias(?:es)?:\s([^]]*)\]", help_text)
+    return [name for names in lists for name in re.findall(r"[\w-]+", names)]
 
 
 def argument(typed: str, told: str) -> Iterator[str]:
     """The lines of one flag, or of one argument without a name, by its part of the help."""
     names = re.findall(r"(?<!\S)--?[\w-]+", told.split("<")[0].split("  ")[0])[:2] if told[0] == "-" else []
-    for name in names:
+    for name in names + aliases(told):
         yield f"{typed} {name}"
     flag = f"{names[-1]}=" if names else ""
     values = re.search(r"\[possible values: ([^]]*)\]", told)
