@@ -14,7 +14,7 @@ use std::{
 
 use bytes::Bytes;
 use common::{Live, homes, leader, start_all, within};
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, future::BoxFuture};
 use navarch_cluster::RelayError;
 use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
@@ -107,9 +107,12 @@ async fn a_new_leader_takes_calls_that_come_before_its_first_quorum() {
             let term = leadership.wait_for(|now| now.leader == Some(id)).await.unwrap().term;
             (term, old.replica.relay(Bytes::from("call"), old.soon()).await)
         });
-        let (relayed, _) = tokio::join!(relayed, old.replica.transfer_leader(Some(id), old.soon()));
-        // On a busy machine an election may take the place of the hand-over, or follow it.
-        let Ok((term, answer)) = relayed else { continue };
+        let transferred = old.replica.transfer_leader(Some(id), old.soon());
+        // A leader refuses a target that it has not heard yet, and on a busy machine an election may come between.
+        let Ok((Ok((term, answer)), _)) = tokio::try_join!(relayed.map(Ok), transferred) else {
+            old.clock.sleep(Duration::from_millis(100)).await;
+            continue;
+        };
         let now = *new.replica.leadership().borrow();
         let still_leads = now.is_elected() && now.term == term;
         assert!(!still_leads || answer != Err(RelayError::NotLeader), "refused in term {term}");
