@@ -30,12 +30,14 @@ async fn three_replicas_form_a_group_write_and_read_everywhere() {
             assert_eq!(refused, Err(ProposeError::NotLeader { leader }));
         }
     }
-    let status = replicas[first].replica.status();
+    // A follower applies an entry that a majority has stored, and may do so before its own sync. The leader learns of that sync later.
+    let status = within(Duration::from_secs(5), "no follower lags", async || {
+        let status = replicas[first].replica.status();
+        status.replicas.iter().all(|replica| replica.lag == Some(0)).then_some(status)
+    })
+    .await;
     assert_eq!(status.replicas.len(), 3);
-    assert!(
-        status.replicas.iter().all(|replica| replica.voter && replica.lag == Some(0)),
-        "{status:?}"
-    );
+    assert!(status.replicas.iter().all(|replica| replica.voter), "{status:?}");
     assert_eq!(status.replicas[1].public_address, "b-public:1");
 }
 
