@@ -13,8 +13,9 @@ use super::{
     exchange::{self, Reply},
     metadata,
     picker::{MAX_REPLICAS, Picker},
-    replica::{Dialler, Replica},
+    replica::Replica,
     shared::Inner,
+    slot::Dialler,
     tls,
 };
 
@@ -66,14 +67,14 @@ impl Client {
         let chance: u32 = rand::random();
         let inner = Inner {
             picker: Picker::new(replicas, options.balance, chance as usize),
-            dialler: Dialler {
+            dialler: Arc::new(Dialler {
                 tls,
                 clock: options.clock,
                 spawner: options.spawner,
                 network: options.network,
                 connect_timeout: options.connect_timeout,
                 keepalive: options.keepalive,
-            },
+            }),
             unreachable_after: options.unreachable_after,
             endpoints,
         };

@@ -130,7 +130,7 @@ impl<'a> Call<'a> {
         let mut used = None;
         let work = async {
             let connection = replica.connection(dialler).await?;
-            used = Some(connection.witness());
+            used = Some(connection.witness(now));
             let timeout = limit.since(dialler.clock.now());
             let metadata = Metadata {
                 authorization: self.authorization,
@@ -149,9 +149,9 @@ impl<'a> Call<'a> {
             (Ok(result), _) => result,
             (Err(_), None) => Err(TryError::Connect("no connection in time".into())),
             (Err(_), Some(witness)) => {
-                // Nothing at all came: the next call should find out whether the replica is still there.
+                // The next call has to know whether the replica is slow or gone.
                 if !self.method.patient {
-                    witness.close_if_silent();
+                    witness.ping_if_silent();
                 }
                 Err(TryError::Silent)
             }
@@ -271,3 +271,7 @@ fn may_have_been_carried_out(status: &Status) -> bool {
     let info = status.get_details_error_info();
     info.is_some_and(|info| info.metadata.get("effect").is_some_and(|effect| effect == "unknown"))
 }
+
+#[cfg(test)]
+#[path = "call_test.rs"]
+mod tests;

@@ -1,15 +1,18 @@
 use std::{
     future::Future,
     pin::pin,
-    sync::Arc,
     sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
 use bytes::Bytes;
 use h2::{Ping, PingPong, client};
-use navarch_host::{Clock, Spawner, Unvectored};
-use tokio::io::{AsyncRead, AsyncWrite};
+use navarch_host::{Clock, Instant, Spawner, Unvectored};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    sync::Notify,
+};
 
 /// What a stream may receive before it is read, bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
@@ -19,6 +22,8 @@ const CONNECTION_WINDOW: u32 = 8 << 20;
 const MAX_HEADERS: u32 = 64 << 10;
 /// How long the answer to a ping may take at most, however slow those before it were; but see [`Keepalive::least`].
 const MAX_PATIENCE: Duration = Duration::from_secs(8);
+/// A shorter silence is no reason to replace a connection: the last try of a call may have only milliseconds.
+const MIN_SILENCE: Duration = Duration::from_secs(1);
 /// Streams that may be open before the replica has said how many it takes.
 const FIRST_STREAMS: usize = 256;
 
@@ -35,11 +40,22 @@ struct State {
     closed: AtomicBool,
     /// Closed because nothing came, not because it broke.
     given_up: AtomicBool,
-    /// The first ping was answered.
-    answered: AtomicBool,
+    /// Counts answers to pings.
+    pongs: AtomicU64,
     in_flight: AtomicUsize,
-    /// Counts signs of life.
+    /// Counts parts of answers to calls.
     heard: AtomicU64,
+    /// The start of the first try that timed out in silence.
+    silence: Mutex<Option<Silence>>,
+    /// Asks the keepalive for a ping at once.
+    ping: Notify,
+}
+
+/// A moment, and how much had arrived on a connection until then.
+#[derive(Clone, Copy)]
+struct Silence {
+    since: Instant,
+    received: u64,
 }
 
 /// When a connection is given up.
@@ -96,6 +112,17 @@ impl InFlight {
 }
 
 impl State {
+    fn received(&self) -> u64 {
+        self.heard.load(Ordering::Relaxed) + self.pongs.load(Ordering::Relaxed)
+    }
+
+    /// The silence that still lasts.
+    fn silence(&self) -> MutexGuard<'_, Option<Silence>> {
+        let mut silence = self.silence.lock().unwrap_or_else(PoisonError::into_inner);
+        silence.take_if(|silence| silence.received != self.received());
+        silence
+    }
+
     fn give_up(&self) {
         self.given_up.store(true, Ordering::Release);
         self.closed.store(true, Ordering::Release);
@@ -111,14 +138,17 @@ impl Drop for InFlight {
 /// Tells afterwards whether a connection was silent during a try.
 pub(super) struct Witness {
     state: Arc<State>,
-    heard: u64,
+    start: Silence,
 }
 
 impl Witness {
-    /// Says that no further call should be made on the connection if nothing was heard on it since.
-    pub(super) fn close_if_silent(&self) {
-        if self.state.heard.load(Ordering::Relaxed) == self.heard {
-            self.state.give_up();
+    /// Sends a ping if nothing has arrived since the try began. A slow replica answers it and keeps its connection, which
+    /// spares it a new handshake. See [`Connection::is_usable`] for a replica that is gone.
+    pub(super) fn ping_if_silent(&self) {
+        let mut silence = self.state.silence();
+        if silence.is_none() && self.state.received() == self.start.received {
+            *silence = Some(self.start);
+            self.state.ping.notify_one();
         }
     }
 }
@@ -154,20 +184,26 @@ impl Connection {
         Ok(Self { sender, state })
     }
 
-    /// Whether calls can no longer be made on it.
-    pub(super) fn is_closed(&self) -> bool {
-        self.state.closed.load(Ordering::Acquire)
+    /// Whether a call can be made on it. It is given up here if a try timed out and nothing has arrived since, not even
+    /// the answer to a ping: an agent cannot lose another heartbeat while the keepalive waits.
+    pub(super) fn is_usable(&self, clock: &Clock) -> bool {
+        let silence = *self.state.silence();
+        if silence.is_some_and(|silence| clock.now().since(silence.since) >= MIN_SILENCE) {
+            self.state.give_up();
+        }
+        !self.state.closed.load(Ordering::Acquire)
     }
 
     /// Whether it was given up before its first ping was answered: too little patience may be to blame.
     pub(super) fn was_hasty(&self) -> bool {
         let given_up = self.state.given_up.load(Ordering::Acquire);
-        given_up && !self.state.answered.load(Ordering::Acquire)
+        given_up && self.state.pongs.load(Ordering::Relaxed) == 0
     }
 
-    /// A witness from now on.
-    pub(super) fn witness(&self) -> Witness {
-        Witness { heard: self.state.heard.load(Ordering::Relaxed), state: Arc::clone(&self.state) }
+    /// A witness of the try that began at `since`.
+    pub(super) fn witness(&self, since: Instant) -> Witness {
+        let start = Silence { since, received: self.state.received() };
+        Witness { start, state: Arc::clone(&self.state) }
     }
 
     /// What sends one request; the call counts as in flight until the second half is dropped.
@@ -192,7 +228,7 @@ where
     }
 }
 
-/// Ends when the other side does not answer the first ping, or, silent with calls in flight, a later one.
+/// Ends when the other side does not answer a ping. One is sent at the start, in a silence with calls in flight, and on request.
 async fn keep_alive(
     ping_pong: Option<PingPong>,
     keepalive: Keepalive,
@@ -208,7 +244,7 @@ async fn keep_alive(
         let patience = keepalive.patience(slow);
         match clock.timeout(patience, ping_pong.ping(Ping::opaque())).await {
             Ok(Ok(_)) => {
-                state.answered.store(true, Ordering::Release);
+                state.pongs.fetch_add(1, Ordering::Relaxed);
                 let took = clock.now().since(asked);
                 // A slow one is forgotten bit by bit.
                 slow = Some(slow.map_or(took, |before| took.max(before / 2)));
@@ -218,7 +254,9 @@ async fn keep_alive(
             Err(_) => return state.give_up(),
         }
         loop {
-            clock.sleep(keepalive.period).await;
+            if clock.timeout(keepalive.period, state.ping.notified()).await.is_ok() {
+                break;
+            }
             let now_heard = state.heard.load(Ordering::Relaxed);
             let silent = now_heard == heard;
             heard = now_heard;
@@ -262,18 +300,19 @@ mod tests {
             let clock = Clock::fake(Arc::clone(&fake));
             let spawner = SystemSpawner::current();
             let keepalive = Keepalive { period: PERIOD, first: FIRST };
-            let connection = Connection::open(near, keepalive, clock, &*spawner).await.unwrap();
+            let connection =
+                Connection::open(near, keepalive, clock.clone(), &*spawner).await.unwrap();
             let (_requests, _in_flight) = connection.clone().begin();
             if answers {
                 pass(&fake, FIRST * 4).await;
-                assert!(!connection.is_closed(), "it answers pings");
+                assert!(connection.is_usable(&clock), "it answers pings");
                 freeze.send(()).unwrap();
             }
             let patience = if answers { 2 * PERIOD } else { FIRST - PERIOD };
             pass(&fake, patience).await;
-            assert!(!connection.is_closed(), "an answer may take so long");
+            assert!(connection.is_usable(&clock), "an answer may take so long");
             pass(&fake, 2 * PERIOD).await;
-            assert!(connection.is_closed(), "no answer");
+            assert!(!connection.is_usable(&clock), "no answer");
             assert_eq!(connection.was_hasty(), !answers);
         }
     }

@@ -9,6 +9,7 @@
 //! | `call` | one call: try, rotate, pause, give up |
 //! | `shared` | what all clones of a client, and its calls, share |
 //! | `picker`, `replica`, `backoff` | whom to ask next, who failed lately, how long to pause |
+//! | `slot` | opens a connection, once for all calls that wait for it |
 //! | `connection`, `exchange`, `incoming` | one HTTP/2 connection, one request on it |
 //! | `address`, `tls`, `metadata` | the parts of a request |
 //!
@@ -31,6 +32,7 @@ mod picker;
 mod replica;
 pub mod rpc;
 mod shared;
+mod slot;
 mod tls;
 
 pub use answer::Answer;

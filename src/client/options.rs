@@ -38,7 +38,7 @@ pub struct ClientOptions {
     pub insecure: bool,
     /// Measures deadlines and pauses.
     pub clock: Clock,
-    /// Runs one task for each open connection.
+    /// Runs one task for each connection that is open or being opened.
     pub spawner: Arc<dyn Spawner>,
     /// How replicas are reached; the operating system's network by default.
     pub network: Arc<dyn Network>,
