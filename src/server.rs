@@ -6,6 +6,7 @@ mod backup;
 mod booter;
 mod certificates;
 mod clouds;
+mod connection_limit;
 mod controller_set;
 mod delivery;
 mod doors;
@@ -21,7 +22,6 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use navarch_cluster::{Leadership, Replica, ReplicaParts, StartError, StopReason};
 use navarch_host::TaskHandle;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -122,7 +122,7 @@ impl Server {
         }
         let autoscalers = options.plugins.autoscalers()?;
         options.plugins.metrics()?;
-        raise_open_files();
+        connection_limit::raise_open_files();
         let mut host = options.host.take().unwrap_or_else(Host::system);
         if let Some(clock) = options.plugins.clock.clone() {
             host.clock = clock;
@@ -130,6 +130,7 @@ impl Server {
         // The port first: when it is taken, nothing else must have happened.
         let certificates = Certificates::load(&options.config.replica)?;
         let listener = listener_config(&options.config.replica, &certificates)?;
+        let spare = listener.max_connections;
         let listener = Listener::bind(&*host.network, listener).await?;
         options::settle_port(&mut options.config.replica, listener.address().port());
         let (machine, views) = FleetMachine::new();
@@ -150,6 +151,7 @@ impl Server {
         config.limits.snapshot_every = every.unwrap_or(config.limits.snapshot_every);
         let replica = Replica::start(config, parts).await?;
         let store = FleetStore::new(Arc::new(replica.clone()), views, host.clock.clone());
+        let listener = listener.with_limit(connection_limit::of_fleet(store.clone(), spare));
         let connections = listener.counts();
         let around = Around { relayed: &relayed, connections, autoscalers, certificates };
         let assembly = Assembly::new(&options, host, (replica, store), around)?;
@@ -189,17 +191,6 @@ fn listener_config(
         tracing::warn!(%address, "tokens travel in the clear: set server.tls.cert and server.tls.key");
     }
     Ok(config)
-}
-
-/// Each client takes a file descriptor, and the usual soft limit is 1,024: takes what the hard limit allows.
-fn raise_open_files() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if limit.current != limit.maximum
-        && let Err(error) = setrlimit(Resource::Nofile, raised)
-    {
-        tracing::warn!(%error, "the limit of open files stays as it is");
-    }
 }
 
 /// What else a replica is put together from.

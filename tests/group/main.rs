@@ -10,6 +10,7 @@
 //! | `clouds` | pools at clouds that speak as Lambda, AWS and Google do, with agents that prove that they were bought |
 //! | `own_machines` | pools of hosts behind an sshd, and of containers, with real agents |
 //! | `command_line` | commands say what is so and what to do, also of a replica or a group that cannot serve |
+//! | `connections` | clients cannot take the open files that a replica needs for itself |
 //! | `cut_off` | a replica without a majority says so, and answers stale reads |
 //! | `cutoff` | part of a pool falls silent: losses and replacements stop at the breaker |
 //! | `durability` | acknowledged writes were synced on a majority before |
@@ -45,6 +46,7 @@ mod bought_machines;
 mod browser;
 mod clouds;
 mod command_line;
+mod connections;
 mod cut_off;
 mod cutoff;
 mod durability;

@@ -1,5 +1,5 @@
 use std::{
-    io,
+    fmt, io,
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::{
         Arc,
@@ -22,6 +22,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Refused connections are told in the log this often at most.
 const REFUSAL_NOTICE: Duration = Duration::from_secs(10);
 
+const TOO_MANY: &str =
+    "too many connections; raise the limit of open files (ulimit -n) or add replicas";
+
+/// Permits of the semaphore that counts open connections: far above any limit, and within its bound on every platform.
+const PERMITS: u32 = u32::MAX >> 3;
+
 /// An open port that nobody answers yet.
 #[derive(Debug)]
 pub struct Listener {
@@ -29,6 +35,16 @@ pub struct Listener {
     address: SocketAddr,
     config: ListenerConfig,
     counts: Arc<ListenerCounts>,
+    limit: Limit,
+}
+
+/// Tells how many connections may be open now.
+struct Limit(Box<dyn Fn() -> usize + Send + Sync>);
+
+impl fmt::Debug for Limit {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_tuple("Limit").field(&self.0()).finish()
+    }
 }
 
 /// What a listener has seen since it was opened.
@@ -37,7 +53,6 @@ pub struct ListenerCounts {
     accepted: AtomicU64,
     refused: AtomicU64,
     places: Arc<Semaphore>,
-    most: usize,
 }
 
 impl ListenerCounts {
@@ -48,7 +63,7 @@ impl ListenerCounts {
 
     /// Connections open now.
     pub fn open(&self) -> usize {
-        self.most.saturating_sub(self.places.available_permits())
+        (PERMITS as usize).saturating_sub(self.places.available_permits())
     }
 
     /// Connections closed at once because there were too many.
@@ -69,14 +84,14 @@ impl Listener {
         for address in resolve(named).await? {
             match open(network, address).await {
                 Ok((port, address)) => {
-                    let most = most_places(&config);
+                    let most = config.max_connections;
                     let counts = ListenerCounts {
                         accepted: AtomicU64::new(0),
                         refused: AtomicU64::new(0),
-                        places: Arc::new(Semaphore::new(most)),
-                        most,
+                        places: Arc::new(Semaphore::new(PERMITS as usize)),
                     };
-                    return Ok(Self { port, address, config, counts: Arc::new(counts) });
+                    let limit = Limit(Box::new(move || most));
+                    return Ok(Self { port, address, config, counts: Arc::new(counts), limit });
                 }
                 Err(error) => {
                     let in_use = error.kind() == io::ErrorKind::AddrInUse;
@@ -88,6 +103,12 @@ impl Listener {
             }
         }
         Err(ListenError::bind(named, failure))
+    }
+
+    /// Replaces [`ListenerConfig::max_connections`] with a limit that can change. `limit` is asked for each new
+    /// connection. Open connections stay if it falls.
+    pub(crate) fn with_limit(self, limit: impl Fn() -> usize + Send + Sync + 'static) -> Self {
+        Self { limit: Limit(Box::new(limit)), ..self }
     }
 
     /// The address that it listens on, with the real port where the configured one is 0.
@@ -103,7 +124,7 @@ impl Listener {
     /// Serves until the bridge's token is cancelled, then closes the port, lets calls in progress end for at
     /// most [`ListenerConfig::drain`], and cuts off the rest. Connections are shared out over `runtimes`.
     pub async fn serve(self, bridge: Bridge, clock: Clock, runtimes: Vec<Arc<dyn Spawner>>) {
-        let Self { port, address, config, counts } = self;
+        let Self { port, address, config, counts, limit } = self;
         let stopping = bridge.stopping().clone();
         let drain = config.drain;
         let worker = |spawner: Arc<dyn Spawner>| {
@@ -114,6 +135,7 @@ impl Listener {
         let acceptor = Acceptor {
             workers: runtimes.into_iter().map(worker).collect(),
             counts: Arc::clone(&counts),
+            limit,
             cut_off: CancellationToken::new(),
         };
         info!(%address, "serving");
@@ -122,8 +144,7 @@ impl Listener {
             () = stopping.cancelled() => {}
         }
         drop(port);
-        let most = u32::try_from(counts.most).unwrap_or(u32::MAX);
-        let ended = clock.timeout(drain, counts.places.acquire_many(most)).await;
+        let ended = clock.timeout(drain, counts.places.acquire_many(PERMITS)).await;
         if ended.is_err() {
             let left = counts.open();
             warn!(%address, left, "cutting off connections that did not end in time");
@@ -135,6 +156,7 @@ impl Listener {
 struct Acceptor {
     workers: Vec<Arc<Worker>>,
     counts: Arc<ListenerCounts>,
+    limit: Limit,
     cut_off: CancellationToken,
 }
 
@@ -145,8 +167,8 @@ impl Acceptor {
             match port.accept().await {
                 Ok((stream, peer)) => {
                     if !self.admit(stream, ClientAddress(peer.ip())) && clock.now() >= next_notice {
-                        let refused = self.counts.refused();
-                        warn!(%peer, refused, "too many connections; raise the limit or add replicas");
+                        let (limit, refused) = (self.limit.0(), self.counts.refused());
+                        warn!(%peer, limit, refused, "{TOO_MANY}");
                         next_notice = clock.now() + REFUSAL_NOTICE;
                     }
                 }
@@ -162,7 +184,9 @@ impl Acceptor {
 
     /// Serves `stream`, or closes it if there is no place for it.
     fn admit(&self, stream: Stream, from: ClientAddress) -> bool {
-        let Ok(place) = Arc::clone(&self.counts.places).try_acquire_owned() else {
+        let place = Arc::clone(&self.counts.places).try_acquire_owned().ok();
+        // The count of open connections includes this one.
+        let Some(place) = place.filter(|_| self.counts.open() <= self.limit.0().max(1)) else {
             self.counts.refused.fetch_add(1, Ordering::Relaxed);
             return false;
         };
@@ -175,12 +199,6 @@ impl Acceptor {
         }
         true
     }
-}
-
-/// A bound that the semaphore and its `acquire_many` can count to.
-fn most_places(config: &ListenerConfig) -> usize {
-    let countable = usize::try_from(u32::MAX >> 3).unwrap_or(Semaphore::MAX_PERMITS);
-    config.max_connections.clamp(1, countable.min(Semaphore::MAX_PERMITS))
 }
 
 /// The addresses that `named` stands for, in the order of trial.
