@@ -20,13 +20,11 @@ use navarch::{
 use navarch_host::{Instant, TaskHandle};
 use navarch_proto::api;
 
+use super::SilenceOptions;
 use crate::{error::ChaosError, host::Host, report::millis_of};
 
 /// GPUs of a node.
 const GPUS: i32 = 8;
-/// Agents that share one client: replicas take about two hundred calls on one connection, and each client has one to
-/// each replica.
-const AGENTS_A_CLIENT: usize = 200;
 /// Registrations under way at once.
 const REGISTRATIONS: usize = 256;
 /// What rates are counted in.
@@ -36,7 +34,7 @@ const TICKS: usize = 24 * 36_000;
 
 /// Agents that only beat. Each goes by the loop of `navarch::agent`'s heartbeat (one call an interval, retried by the
 /// client for a second, a missed one not made up for) over the client that agents use, with
-/// their options; what they share is connections.
+/// their options; several may share a connection.
 pub(super) struct Agents {
     shared: Arc<Shared>,
     tasks: Vec<TaskHandle>,
@@ -59,9 +57,11 @@ impl Agents {
     pub(super) async fn start(
         host: &Host,
         addresses: &[String],
-        (nodes, interval): (usize, Duration),
+        options: SilenceOptions,
     ) -> Result<Self, ChaosError> {
-        let clients: Vec<Client> = (0..nodes.div_ceil(AGENTS_A_CLIENT))
+        let SilenceOptions { nodes, interval, .. } = options;
+        let sharing = options.agents_per_connection.get();
+        let clients: Vec<Client> = (0..nodes.div_ceil(sharing))
             .map(|_| {
                 let mut options = client_options(host.clock.clone(), Arc::clone(&host.spawner));
                 options.network = Arc::clone(&host.network);
@@ -69,7 +69,7 @@ impl Agents {
             })
             .collect::<Result<_, ChaosError>>()?;
         let mut registering = stream::iter(0..nodes)
-            .map(|number| register(&clients[number / AGENTS_A_CLIENT], number))
+            .map(|number| register(&clients[number / sharing], number))
             .buffer_unordered(REGISTRATIONS);
         while let Some(registered) = registering.next().await {
             registered?;
@@ -85,7 +85,7 @@ impl Agents {
             forgotten: AtomicU64::default(),
         });
         let tasks = (0..nodes).map(|number| {
-            let (shared, client) = (Arc::clone(&shared), clients[number / AGENTS_A_CLIENT].clone());
+            let (shared, client) = (Arc::clone(&shared), clients[number / sharing].clone());
             host.spawner.spawn("agent", async move { shared.beat(&client, number).await })
         });
         let tasks = tasks.collect();

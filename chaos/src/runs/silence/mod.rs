@@ -8,7 +8,7 @@
 mod agents;
 mod network;
 
-use std::{sync::Arc, time::Duration};
+use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
 use clap::Args;
 use navarch::{
@@ -52,6 +52,9 @@ pub struct SilenceOptions {
     /// How long no agent reaches any replica
     #[arg(long, default_value = "10m", value_parser = parse_duration)]
     pub cut: Duration,
+    /// Agents that share a connection; a real one has its own, which takes an open file here and at the replica
+    #[arg(long, default_value = "200")]
+    pub agents_per_connection: NonZeroUsize,
 }
 
 /// What came of it.
@@ -79,6 +82,8 @@ pub struct SilenceReport {
     pub all_back_s: f64,
     /// Beats answered in the busiest second of the return.
     pub peak_per_s: u64,
+    /// Connections that agents opened before the cut and after it.
+    pub connections: (u64, u64),
     /// What must not be.
     pub violations: Vec<String>,
 }
@@ -94,12 +99,12 @@ pub async fn silence(
     group: GroupOptions,
     options: SilenceOptions,
 ) -> Result<SilenceReport, ChaosError> {
+    network::raise_open_files()?;
     let group = Group::start(host, prepared(group, options)).await?;
     let client = group.client()?;
     let network = Arc::new(AgentNetwork::default());
     let agents_host = Host { network: network.clone(), ..host.clone() };
-    let agents =
-        Agents::start(&agents_host, &group.addresses(), (options.nodes, options.interval)).await?;
+    let agents = Agents::start(&agents_host, &group.addresses(), options).await?;
     progress::say(1, STEPS, "registered");
     let began = host.clock.now() + options.interval;
     host.clock.sleep_until(began + options.interval * 2).await;
@@ -109,18 +114,13 @@ pub async fn silence(
     progress::say(2, STEPS, "beating");
 
     let cut_at = host.clock.now();
+    let connections = network.opened();
     network.cut();
     let breaker = watch_breaker(host, &client, cut_at, cut_at + options.cut).await?;
     progress::say(3, STEPS, "silent");
     let healed = host.clock.now();
     network.heal();
-    until(host, "the return of all nodes", LIMIT + options.interval * 4, || async {
-        match agents.silent_since(healed) {
-            0 => Ok(()),
-            silent => Err(format!("{silent} of {} are silent", options.nodes)),
-        }
-    })
-    .await?;
+    wait_for_return(host, (&agents, &network), healed, options).await?;
     let all_back = host.clock.now().since(healed);
     // A node that is late is a node that is lost in the next look.
     host.clock.sleep(options.interval * 3).await;
@@ -140,10 +140,29 @@ pub async fn silence(
         leader_mib: (before >> 20, after >> 20),
         all_back_s: seconds(all_back),
         peak_per_s: busiest_second(&rush),
+        connections: (connections, network.opened() - connections),
         violations: Vec::new(),
     };
     report.violations = report.complaints(options.interval);
     Ok(report)
+}
+
+/// Waits until each node was heard after `healed`.
+async fn wait_for_return(
+    host: &Host,
+    (agents, network): (&Agents, &AgentNetwork),
+    healed: Instant,
+    options: SilenceOptions,
+) -> Result<(), ChaosError> {
+    let before = network.opened();
+    until(host, "the return of all nodes", LIMIT + options.interval * 4, || async {
+        let (nodes, opened) = (options.nodes, network.opened() - before);
+        match agents.silent_since(healed) {
+            0 => Ok(()),
+            silent => Err(format!("{silent} of {nodes} are silent, after {opened} connections")),
+        }
+    })
+    .await
 }
 
 fn prepared(group: GroupOptions, options: SilenceOptions) -> GroupOptions {
@@ -243,6 +262,7 @@ impl Report for SilenceReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         let (before, after) = self.leader_mib;
+        let (opened, reopened) = self.connections;
         let breaker = self.breaker_after_s.map(|after_s| format!("{after_s:.1} s"));
         vec![
             row("nodes silent", format!("{} for {} s", self.nodes, self.cut_s)),
@@ -251,6 +271,7 @@ impl Report for SilenceReport {
             row("declared lost", self.lost.to_string()),
             row("replacements", self.replacements.to_string()),
             row("leader's memory", format!("{before} MiB before, {after} MiB after")),
+            row("connections opened", format!("{opened} before, {reopened} after")),
             row("all beat again after", format!("{:.1} s", self.all_back_s)),
             row("beats before", format!("{:.0}/s", self.steady_per_s)),
             row(
@@ -294,6 +315,7 @@ mod tests {
             leader_mib: (1, 1),
             all_back_s: 20.0,
             peak_per_s: 200,
+            connections: (1, 1),
             violations: Vec::new(),
         };
         let interval = Duration::from_secs(10);

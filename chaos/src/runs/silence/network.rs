@@ -2,20 +2,36 @@ use std::{
     io,
     net::SocketAddr,
     pin::Pin,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     task::{Context, Poll},
 };
 
 use futures::future::BoxFuture;
 use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+
+use crate::error::ChaosError;
+
+/// Each connection takes an open file, and the usual soft limit is 1,024.
+pub(super) fn raise_open_files() -> Result<(), ChaosError> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    raised.map_err(io::Error::from).map_err(ChaosError::system("raise the limit of open files"))
+}
 
 /// The agents' network. While it is cut, open connections end and new ones fail.
 ///
 /// Agents connect straight to the replicas. A proxy on the agents' thread accepts too slowly when all of them return.
 #[derive(Debug, Default)]
-pub(super) struct AgentNetwork(Mutex<CancellationToken>);
+pub(super) struct AgentNetwork {
+    cut: Mutex<CancellationToken>,
+    opened: Arc<AtomicU64>,
+}
 
 impl AgentNetwork {
     pub(super) fn cut(&self) {
@@ -26,8 +42,13 @@ impl AgentNetwork {
         *self.token() = CancellationToken::new();
     }
 
+    /// Connections opened so far.
+    pub(super) fn opened(&self) -> u64 {
+        self.opened.load(Ordering::Relaxed)
+    }
+
     fn token(&self) -> MutexGuard<'_, CancellationToken> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cut.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -39,11 +60,13 @@ impl Network for AgentNetwork {
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
         let cut = self.token().child_token();
         let connecting = SystemNetwork.connect(host, port);
+        let opened = Arc::clone(&self.opened);
         Box::pin(async move {
             if cut.is_cancelled() {
                 return Err(io::ErrorKind::NetworkUnreachable.into());
             }
             let (reader, writer) = tokio::io::split(connecting.await?);
+            opened.fetch_add(1, Ordering::Relaxed);
             let reader = UntilCut { reader, cut: Box::pin(cut.cancelled_owned()) };
             Ok(Stream::Other(Box::new(tokio::io::join(reader, writer))))
         })
