@@ -1,10 +1,9 @@
 name: members
-about: Replicas are restarted in turn, replaced by another build, wiped, and more of them join and leave, all under load.
-for: 60s
+about: Replicas are restarted in turn, wiped, and more of them join and leave, all under load.
+for: 50s
 load: {clients: 6, registers: 1}
 steps:
   - {at: 1s, fault: rolling-restart, for: 10s}
   - {at: 15s, fault: wiped-replica, for: 1s}
   - {at: 25s, fault: membership-change, for: 6s}
-  - {at: 40s, fault: two-versions, for: 6s}
-  - {at: 50s, fault: frequent-snapshots, for: 6s}
+  - {at: 40s, fault: frequent-snapshots, for: 6s}

@@ -1,9 +1,10 @@
 name: upgrade
-about: Replica after replica goes to a newer build and back, and forward again; then the level of the group is raised.
+about: One follower tries a newer build. Then replica after replica goes to that build and back, and forward again; then the level of the group is raised.
 for: 60s
 machines: {least: 2, most: 6, change_every: 2s}
 steps:
-  - {at: 5s, fault: upgrade, for: 1s}
-  - {at: 20s, fault: downgrade, for: 1s}
-  - {at: 35s, fault: upgrade, for: 1s}
+  - {at: 2s, fault: two-versions, for: 4s}
+  - {at: 10s, fault: upgrade, for: 1s}
+  - {at: 23s, fault: downgrade, for: 1s}
+  - {at: 36s, fault: upgrade, for: 1s}
   - {at: 50s, fault: raise-level, for: 3s}

@@ -82,7 +82,7 @@ def found(clients, report):
         if reason is None:
             yield client
         else:
-            print(f"SKIPPED  {client.name}: {reason}; run tests/peers/install.sh")
+            print(f"SKIPPED: {client.name}: {reason}; run tests/peers/install.sh")
 
 
 def all_clients(token):

@@ -116,7 +116,7 @@ fn tell(performance: &Performance) {
     for fault in &performance.faults {
         match fault.injection {
             Injection::Injected => {}
-            Injection::Skipped => eprintln!("  SKIPPED {}: {}", fault.fault, fault.why),
+            Injection::Skipped => eprintln!("  SKIPPED: {name}: {}: {}", fault.fault, fault.why),
             Injection::Indeterminate => eprintln!("  INDETERMINATE {}: {}", fault.fault, fault.why),
         }
     }
