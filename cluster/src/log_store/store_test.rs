@@ -6,7 +6,6 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering},
         mpsc,
     },
-    time::Duration,
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
@@ -209,31 +208,5 @@ async fn replication_reads_a_bounded_piece_and_never_nothing() {
         let read = store.limited_get_log_entries(from, 3).await.unwrap();
         assert_eq!(read.len(), count);
         assert_eq!(read[0].log_id.index, from);
-    }
-}
-
-/// How many durable entries a second the store takes from 64 and from 256 writers; run it by name, in release.
-#[tokio::test]
-#[ignore = "a measurement, not a test"]
-async fn measure_durable_appends() {
-    let clock = navarch_host::Clock::system();
-    for writers in [1, 64, 256u64] {
-        let directory = tempfile::tempdir().unwrap();
-        let mut store = open(directory.path(), panicking(), None).await;
-        let (start, mut next) = (clock.now(), 0);
-        while clock.now().since(start) < Duration::from_secs(5) {
-            let mut answers = Vec::new();
-            for _ in 0..writers {
-                answers.push(append(&mut store, 1, next..next + 1).await);
-                next += 1;
-            }
-            for answer in answers {
-                answer.await.unwrap();
-            }
-            if next % 50_000 < writers && next > 50_000 {
-                store.purge(log_id(1, next - 20_000)).await.unwrap();
-            }
-        }
-        println!("{writers} writers: {} entries/s", next / 5);
     }
 }
