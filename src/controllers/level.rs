@@ -37,17 +37,21 @@ impl Controller for Level {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        if leader.view().fleet.level() == HIGHEST_LEVEL {
-            return report;
-        }
-        let next = leader.store().next_level().await;
-        // Not by this replica's own clock, which may be the one that is wrong: there is no way back.
-        match plan(&next, leader.store().log_time_ms()) {
-            Ok(level) => {
-                let raise = Kind::SetLevel(SetLevel { level });
-                let _ = leader.carry_out([raise], &mut report).await;
+        // A new group goes through all levels in one pass, because its first configuration may need the highest.
+        for _ in leader.view().fleet.level()..HIGHEST_LEVEL {
+            let next = leader.store().next_level().await;
+            // Not by this replica's own clock, which may be the one that is wrong: there is no way back.
+            let level = match plan(&next, leader.store().log_time_ms()) {
+                Ok(level) => level,
+                Err(waits_for) => {
+                    report.summary = waits_for;
+                    break;
+                }
+            };
+            let raise = Kind::SetLevel(SetLevel { level });
+            if leader.carry_out([raise], &mut report).await.is_break() {
+                break;
             }
-            Err(waits_for) => report.summary = waits_for,
         }
         report
     }

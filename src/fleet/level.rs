@@ -15,7 +15,7 @@ use crate::state::FleetState;
 /// The lowest level that this build can apply.
 pub const LOWEST_LEVEL: u32 = 0;
 /// The highest level that this build can apply: that of its own release.
-pub const HIGHEST_LEVEL: u32 = 1;
+pub const HIGHEST_LEVEL: u32 = 2;
 
 /// The level that the group must have before `kind` may be proposed. A replica below that level would stop at an
 /// unknown kind, and drop an unknown field without a word. Every kind is named, so that a new one cannot be added

@@ -132,7 +132,7 @@ async fn machines_are_drained_kept_and_given_back_by_hand() {
         .unwrap();
     };
     running(1).await;
-    say("replica level --raise", "level 1");
+    say("replica level --raise", "level 2");
     say("pool scale batch --nodes 3 --reason exam", "its autoscaler keeps off until");
     running(3).await;
     say("events --subject pool/batch", "operator scaled it: exam");

@@ -128,11 +128,16 @@ impl TestFleet {
         };
         let apply =
             Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() });
-        if navarch_fleet::required_level(&apply) > 0 {
-            world.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level: 1 }));
-        }
+        world.raise_level_to(navarch_fleet::required_level(&apply));
         world.accept(apply);
         world
+    }
+
+    /// Raises the feature level, one step at a time, until it is at least `level`.
+    pub(in crate::controllers) fn raise_level_to(&self, level: u32) {
+        for level in self.store.view().fleet.level() + 1..=level {
+            self.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
+        }
     }
 
     /// A change of leader; the replica that led is the one that leads again.

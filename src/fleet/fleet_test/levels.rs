@@ -58,6 +58,8 @@ fn a_snapshot_has_the_oldest_format_that_holds_it() {
     assert_eq!(format(&fleet.state), Some(1));
     fleet.accept(raise(1));
     assert_eq!(format(&fleet.state), Some(3));
+    fleet.accept(raise(2));
+    assert_eq!(format(&fleet.state), Some(3));
 }
 
 /// Without it a field that replicas of the release before drop could enter the log, and their states would differ.
