@@ -31,6 +31,7 @@
 //! | [`sim`] | simulated fleets, to try policies on |
 //! | [`notify`] | telling the workload system and observers about nodes |
 //! | `join_key` | by what machines prove that they were bought |
+//! | `redundancy` | how many replicas may still fail |
 //! | `telemetry` | logs of this process |
 //! | [`config`] | the configuration file |
 //! | [`client`], [`agent`] | calling the replicas; the process on each GPU machine |
@@ -120,6 +121,7 @@ pub mod liveness;
 pub mod metrics_source;
 pub mod notify;
 pub mod provider;
+mod redundancy;
 pub mod scaling;
 pub mod server;
 pub mod sim;

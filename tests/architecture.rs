@@ -32,6 +32,7 @@ const LAYERS: &[(&str, u8)] = &[
     ("config", 2),
     ("outbound", 1),
     ("join_key", 2),
+    ("redundancy", 2),
     ("agent", 2),
     ("client", 2),
 ];

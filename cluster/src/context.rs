@@ -63,6 +63,8 @@ pub(crate) struct Context {
     pub(crate) leadership: watch::Sender<Leadership>,
     /// When a leader, this replica or another, was last known.
     pub(crate) leader_known: watch::Sender<Option<Instant>>,
+    /// The term in which this replica was last elected, and when.
+    pub(crate) elected: watch::Sender<Option<(u64, Instant)>>,
     /// Set while this leader hands over; nothing more is proposed in that term.
     pub(crate) handing_over: watch::Sender<bool>,
     pub(crate) stopped: watch::Sender<Option<StopReason>>,
@@ -126,6 +128,7 @@ impl Context {
             syncs: parts.syncs,
             leadership: watch::Sender::new(Leadership::default()),
             leader_known: watch::Sender::new(None),
+            elected: watch::Sender::new(None),
             handing_over: watch::Sender::new(false),
             stopped: watch::Sender::new(None),
             stop: CancellationToken::new(),

@@ -34,6 +34,9 @@ pub(crate) async fn watch_leadership(context: Arc<Context>) {
             changed
         });
         let leads = server.borrow_watched().state == ServerState::Leader;
+        if leads && context.elected.borrow().is_none_or(|(term, _)| term != now.term) {
+            context.elected.send_replace(Some((now.term, context.clock.now())));
+        }
         tokio::select! {
             () = context.stop.cancelled() => return,
             changed = server.changed() => if changed.is_err() {

@@ -113,6 +113,11 @@ impl Replica {
         self.inner.context.lease()
     }
 
+    /// How long a replica may leave the leader without an answer before it counts as unreachable.
+    pub fn contact_limit(&self) -> Duration {
+        crate::status::contact_limit(&self.inner.context)
+    }
+
     /// For how long callers are held while nobody leads.
     pub fn patience(&self) -> Duration {
         self.inner.context.patience()

@@ -4,11 +4,15 @@ use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver as
 
 use crate::{
     context::{Context, Running},
+    leadership::Leadership,
     levels::{Build, LevelHold},
     log_store::LogSyncs,
     replica_id::ReplicaId,
     vitals::Vitals,
 };
+
+/// A shorter gap between answers is normal on a busy host.
+const MIN_CONTACT_LIMIT: Duration = Duration::from_secs(2);
 
 /// The group as one replica sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +41,8 @@ pub struct GroupStatus {
     pub level_hold: LevelHold,
     /// Syncs of this replica's log since it started.
     pub log_syncs: LogSyncs,
-    /// Since a leader was last heard; `None` on the leader, or if none was.
+    /// Time since the last contact with the leader, or, without a leader, since this replica last knew one, itself
+    /// included. `None` on the leader, and if no leader was ever known.
     pub leader_contact: Option<Duration>,
     /// All replicas of the newest membership, by id.
     pub replicas: Vec<ReplicaStatus>,
@@ -68,8 +73,8 @@ pub struct ReplicaStatus {
     pub matched: Option<u64>,
     /// Entries that it lacks; known to the leader.
     pub lag: Option<u64>,
-    /// Since the leader last heard from it; known to the leader. One that has not answered this leader yet: since its
-    /// election began.
+    /// Time since it last answered the leader; known to the leader. If it has never answered this leader, this is `None`
+    /// until the contact limit has passed, and the time since the election afterwards.
     pub last_contact: Option<Duration>,
 }
 
@@ -108,6 +113,26 @@ pub(crate) fn status(context: &Context) -> GroupStatus {
     status
 }
 
+/// The lease spans several heartbeats, however long they are configured to be.
+pub(crate) fn contact_limit(context: &Context) -> Duration {
+    context.lease().max(MIN_CONTACT_LIMIT)
+}
+
+fn leader_contact(context: &Context, leadership: Leadership) -> Option<Duration> {
+    match leadership.leader {
+        Some(_) if leadership.local => None,
+        Some(_) => context.leader_contact(),
+        // The last message from another leader is older by the time for which this replica led.
+        None => context.leader_known.borrow().map(|known| context.clock.now().since(known)),
+    }
+}
+
+/// Returns the time since this replica was elected in `term`, once all others should have answered.
+fn overdue_since_election(context: &Context, term: u64) -> Option<Duration> {
+    let (_, at) = context.elected.borrow().filter(|(elected_in, _)| *elected_in == term)?;
+    Some(context.clock.now().since(at)).filter(|since| *since > contact_limit(context))
+}
+
 fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
     let metrics = running.raft.metrics();
     let metrics = metrics.borrow_watched().clone();
@@ -123,8 +148,8 @@ fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
     status.last_log = last_log.unwrap_or(0);
     status.snapshot = metrics.snapshot.map_or(0, |log_id| log_id.index);
     let leads = metrics.state == ServerState::Leader;
-    let leader_contact = context.leader_contact();
-    status.leader_contact = leader_contact.filter(|_| !leads);
+    status.leader_contact = leader_contact(context, leadership);
+    let overdue = overdue_since_election(context, metrics.current_term);
     let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
     for (&id, info) in metrics.membership_config.nodes() {
         let voter = voters.contains(&id);
@@ -161,7 +186,7 @@ fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
             lag: leads.then(|| after(last_log).saturating_sub(after(matched))),
             last_contact: heard
                 .map(|heard| heard.elapsed())
-                .or(leader_contact)
+                .or(overdue)
                 .filter(|_| leads && id != own_id),
         });
     }

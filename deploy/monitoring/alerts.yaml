@@ -88,6 +88,17 @@ groups:
           summary: Only {{ $value }} of the group's replicas can be scraped
           runbook_url: docs/runbook.md#the-leader-is-lost
 
+      - alert: VoterNotLive
+        # A replica that can be scraped may still be cut off from the leader. ReplicaMissing covers those that cannot.
+        expr: >-
+          max by (job) (navarch_raft_voters - navarch_raft_live_voters) > 0
+          unless count by (job) (navarch_raft_term) < max by (job) (navarch_raft_replicas)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Voters that are unreachable from the leader or far behind it: {{ $value }}"
+          runbook_url: docs/pages.md#redundancy
+
       - alert: DiskFills
         expr: navarch_disk_free_bytes / navarch_disk_size_bytes < 0.15
         for: 15m

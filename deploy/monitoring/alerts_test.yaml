@@ -216,7 +216,10 @@ tests:
       - {series: 'navarch_raft_term{job="navarch",instance="r2"}', values: '1x100'}
       - {series: 'navarch_raft_term{job="navarch",instance="r3"}', values: '1x10 stale'}
       - {series: 'navarch_raft_replicas{job="navarch",instance="r1"}', values: '3x100'}
+      - {series: 'navarch_raft_voters{job="navarch",instance="r1"}', values: '3x100'}
+      - {series: 'navarch_raft_live_voters{job="navarch",instance="r1"}', values: '3x10 2x89'}
     alert_rule_test:
+      - {alertname: VoterNotLive, eval_time: 40m, exp_alerts: []}
       - {alertname: ReplicaMissing, eval_time: 25m, exp_alerts: []}
       - alertname: ReplicaMissing
         eval_time: 27m
@@ -225,6 +228,25 @@ tests:
             exp_annotations:
               summary: Only 2 of the group's replicas can be scraped
               runbook_url: docs/runbook.md#the-leader-is-lost
+
+  - name: a voter can be scraped but is cut off from the leader
+    interval: 1m
+    input_series:
+      - {series: 'navarch_raft_term{job="navarch",instance="r1"}', values: '1x100'}
+      - {series: 'navarch_raft_term{job="navarch",instance="r2"}', values: '1x100'}
+      - {series: 'navarch_raft_term{job="navarch",instance="r3"}', values: '1x100'}
+      - {series: 'navarch_raft_replicas{job="navarch",instance="r1"}', values: '3x100'}
+      - {series: 'navarch_raft_voters{job="navarch",instance="r1"}', values: '3x100'}
+      - {series: 'navarch_raft_live_voters{job="navarch",instance="r1"}', values: '3x10 2x89'}
+    alert_rule_test:
+      - {alertname: VoterNotLive, eval_time: 25m, exp_alerts: []}
+      - alertname: VoterNotLive
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: navarch}
+            exp_annotations:
+              summary: "Voters that are unreachable from the leader or far behind it: 1"
+              runbook_url: docs/pages.md#redundancy
 
   # r1 is fine. r2 is nearly full, and takes 80 ms for a write.
   - name: a disk fills, and is slow

@@ -12,7 +12,10 @@ use prometheus_client::{
 };
 
 use super::{backup_series, call::Api, fleet_series};
-use crate::store::{LeadershipState, View};
+use crate::{
+    redundancy::Redundancy,
+    store::{LeadershipState, View},
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct NodeStatusLabels {
@@ -62,6 +65,7 @@ pub(super) fn expose(api: &Api) -> String {
     let mut registry = Registry::with_prefix("navarch");
     let view = api.store.view();
     replica_series(&mut registry, api, &view);
+    voter_series(&mut registry, api);
     connection_series(&mut registry, api);
     api.calls.register(&mut registry);
     api.health.register(&mut registry);
@@ -135,6 +139,17 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     let version = env!("CARGO_PKG_VERSION").to_owned();
     builds.get_or_create(&BuildLabels { version, replica: status.name }).set(1);
     registry.register("build_info", "1, with the build that this replica runs", builds);
+}
+
+/// Only the leader exports these, because a follower does not know which voters are live.
+fn voter_series(registry: &mut Registry, api: &Api) {
+    let group = api.replica_list();
+    let redundancy = Redundancy::of(&group);
+    if let Some(live) = redundancy.live() {
+        gauge(registry, "raft_voters", "Replicas that vote", redundancy.voters() as u64);
+        let help = "Voters that answer the leader and are up to date, the leader included";
+        gauge(registry, "raft_live_voters", help, live as u64);
+    }
 }
 
 fn connection_series(registry: &mut Registry, api: &Api) {

@@ -7,8 +7,8 @@ use super::{
     choices::short,
     failure::{Failure, FailureKind},
     output::{Cell, Column, Record, Screen, Tone, age, render, render_pairs},
-    rows::{HEARD_WITHIN_MS, is_silent},
 };
+use crate::redundancy::{Outlook, Redundancy};
 
 const CONTROLLER_COLUMNS: [Column; 6] = [
     Column::always("Controller"),
@@ -28,17 +28,6 @@ pub(crate) struct Overview {
     pub(crate) group: api::ListReplicasResponse,
 }
 
-/// How many voters there are, and are there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Quorum {
-    /// All voters.
-    pub(crate) voters: usize,
-    /// Those that the leader heard from lately, itself included.
-    pub(crate) heard: usize,
-    /// How many must agree.
-    pub(crate) needed: usize,
-}
-
 impl Overview {
     /// The replica that leads.
     pub(crate) fn leader(&self) -> Option<&ReplicaInfo> {
@@ -51,39 +40,21 @@ impl Overview {
         self.leader().map(|leader| leader.name.as_str())
     }
 
-    /// How the voters are.
-    pub(crate) fn quorum(&self) -> Quorum {
-        let voters: Vec<_> = self.group.replicas.iter().filter(|replica| replica.voter).collect();
-        let there = |replica: &&&ReplicaInfo| {
-            replica.id == self.group.leader_id
-                || replica.last_contact_ms.is_some_and(|ms| ms <= HEARD_WITHIN_MS)
-        };
-        Quorum {
-            voters: voters.len(),
-            heard: voters.iter().filter(there).count(),
-            needed: voters.len() / 2 + 1,
-        }
-    }
-
     /// Fails where the group can acknowledge no write, so that scripts notice.
     pub(crate) fn require_majority(&self) -> Result<(), Failure> {
-        let Quorum { voters, needed, .. } = self.quorum();
-        // Only the leader knows whom it hears. A new one has not heard from all yet: that is no silence.
-        let leads = self.group.answered_by == self.group.leader_id;
-        let silent = self.group.replicas.iter().filter(|one| one.voter && is_silent(one));
-        let heard = voters - silent.count();
-        let message = if self.leader().is_none() {
-            "no replica leads, so writes fail".to_owned()
-        } else if leads && heard < needed {
-            format!(
-                "the leader hears {heard} of {voters} voters and needs {needed}, so writes fail"
-            )
-        } else {
-            return Ok(());
+        let redundancy = Redundancy::of(&self.group);
+        let (message, help) = match redundancy.outlook() {
+            Outlook::Tolerates(_) | Outlook::Unknown => return Ok(()),
+            Outlook::NoMajority => (
+                redundancy.to_string(),
+                "start the replicas that are down; the runbook has a section for a lost majority",
+            ),
+            Outlook::NoLeader => (
+                "the replica that answered knows no leader, so writes through it fail".to_owned(),
+                "query the other replicas, and start those that are down; the runbook has a section for a lost majority",
+            ),
         };
-        Err(Failure::new(FailureKind::Unreachable, message).help(
-            "start the replicas that are down; the runbook has a section for a lost majority",
-        ))
+        Err(Failure::new(FailureKind::Unreachable, message).help(help))
     }
 
     /// The screen.
@@ -103,7 +74,8 @@ impl Overview {
         let fleet = &self.fleet;
         let mut pairs = vec![
             ("Leader", self.leader_line()),
-            ("Voters", self.quorum_line()),
+            ("Voters", self.voters_line()),
+            ("Redundancy", redundancy_line(&self.group)),
             ("Nodes", counts(&fleet.nodes_by_status, "NODE_STATUS").into()),
             ("Instances", counts(&fleet.instances_by_state, "INSTANCE_STATE").into()),
             ("Breakers", breakers(&fleet.breakers)),
@@ -168,15 +140,30 @@ impl Overview {
         }
     }
 
-    fn quorum_line(&self) -> Cell {
-        let Quorum { voters, heard, needed } = self.quorum();
-        let text = format!("{heard} of {voters} heard from, {needed} needed");
-        let tone = match heard {
-            heard if heard < needed => Tone::Bad,
-            heard if heard < voters => Tone::Doubtful,
-            _ => Tone::Good,
+    fn voters_line(&self) -> Cell {
+        let redundancy = Redundancy::of(&self.group);
+        let (voters, needed) = (redundancy.voters(), redundancy.needed());
+        let text = match redundancy.reachable() {
+            Some(reachable) => format!("{reachable} of {voters} reachable, {needed} needed"),
+            None => {
+                format!("{voters}, {needed} needed; only the leader knows how many are reachable")
+            }
         };
-        Cell::toned(text, tone)
+        Cell::toned(text, tone(redundancy))
+    }
+}
+
+/// Says which voters are not live, and how many more may fail.
+pub(crate) fn redundancy_line(group: &api::ListReplicasResponse) -> Cell {
+    let redundancy = Redundancy::of(group);
+    Cell::toned(redundancy.to_string(), tone(redundancy))
+}
+
+fn tone(redundancy: Redundancy<'_>) -> Tone {
+    match (redundancy.is_complete(), redundancy.is_critical()) {
+        (true, _) => Tone::Good,
+        (false, true) => Tone::Bad,
+        (false, false) => Tone::Doubtful,
     }
 }
 
@@ -268,6 +255,7 @@ fn controllers(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::redundancy::with_states;
 
     fn replica(id: u64, voter: bool, last_contact_ms: Option<u64>) -> ReplicaInfo {
         ReplicaInfo {
@@ -276,6 +264,7 @@ mod tests {
             role: if id == 2 { "leader" } else { "follower" }.to_owned(),
             voter,
             term: 7,
+            applied_index: 90,
             last_contact_ms,
             ..Default::default()
         }
@@ -293,7 +282,7 @@ mod tests {
                 session: 42,
                 ..Default::default()
             },
-            group: api::ListReplicasResponse {
+            group: with_states(api::ListReplicasResponse {
                 replicas: vec![
                     replica(1, true, Some(80)),
                     replica(2, true, None),
@@ -301,30 +290,38 @@ mod tests {
                     replica(4, false, Some(10)),
                 ],
                 leader_id: 2,
+                answered_by: 2,
                 ..Default::default()
-            },
+            }),
         }
     }
 
-    /// Without it an operator would not see that one more failure stops the group.
     #[test]
-    fn voters_that_are_silent_or_learners_do_not_count() {
-        let quorum = overview().quorum();
-        assert_eq!(quorum, Quorum { voters: 3, heard: 2, needed: 2 });
+    fn response_of_a_follower_shows_no_counts_and_no_progress() {
+        let mut overview = overview();
+        let replicas =
+            (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });
+        overview.group.replicas = replicas.collect();
+        overview.group.answered_by = 1;
+        overview.group = with_states(overview.group);
+        let text = overview.render(0, false, Screen::default());
+        assert!(text.contains("Redundancy: unknown") && !text.contains("1 of 3"), "{text}");
+        let leader = text.lines().find(|line| line.starts_with("2 ")).unwrap();
+        assert!(!leader.split_whitespace().any(|cell| cell == "0"), "{leader}");
     }
 
     /// Without it a script would take a group that refuses every write for a healthy one.
     #[test]
     fn a_group_without_a_majority_is_a_failure() {
         let mut overview = overview();
-        overview.group.answered_by = 2;
         assert!(overview.require_majority().is_ok());
-        overview.group.replicas[0].last_contact_ms = Some(60_000);
+        overview.group.replicas[0].state = "unreachable".to_owned();
         let failure = overview.require_majority().unwrap_err();
         assert_eq!(failure.kind(), FailureKind::Unreachable);
-        assert!(failure.to_string().contains("hears 1 of 3 voters"), "{failure}");
+        assert!(failure.to_string().contains("r1 and r3 are unreachable"), "{failure}");
         // Another replica does not know whom the leader hears.
         overview.group.answered_by = 1;
+        overview.group.replicas.iter_mut().for_each(|replica| replica.state.clear());
         assert!(overview.require_majority().is_ok());
         overview.group.leader_id = 0;
         assert!(overview.require_majority().is_err());
@@ -366,10 +363,11 @@ mod tests {
     fn the_screen_names_leader_voters_nodes_and_pools() {
         let text = overview().render(0, false, Screen::default());
         for part in [
-            "Leader:    r2 (term 7, session 42)",
-            "Voters:    2 of 3 heard from, 2 needed",
-            "Nodes:     16 (15 active, 1 unhealthy)",
-            "Breakers:  none",
+            "Leader:     r2 (term 7, session 42)",
+            "Voters:     2 of 3 reachable, 2 needed",
+            "Redundancy: r3 is unreachable; no further voter may fail",
+            "Nodes:      16 (15 active, 1 unhealthy)",
+            "Breakers:   none",
             "training",
             "follower (unreachable)",
             "60s",
@@ -377,7 +375,7 @@ mod tests {
             assert!(text.contains(part), "{part} is missing in\n{text}");
         }
         assert!(
-            Overview::default().render(0, false, Screen::default()).contains("Leader:    none")
+            Overview::default().render(0, false, Screen::default()).contains("Leader:     none")
         );
     }
 }

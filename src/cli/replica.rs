@@ -6,11 +6,15 @@ use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
     level::LevelArguments,
-    output::{Record as _, message_value},
+    output::{Format, Record as _, message, message_value},
+    overview::redundancy_line,
 };
-use crate::client::{
-    CallOptions,
-    rpc::{AddReplica, ListReplicas, PromoteReplica, RemoveReplica, TransferLeader},
+use crate::{
+    client::{
+        CallError, CallOptions, Client,
+        rpc::{AddReplica, ListReplicas, PromoteReplica, RemoveReplica, TransferLeader},
+    },
+    redundancy,
 };
 
 /// `navarch replica ...`
@@ -60,7 +64,12 @@ impl ReplicaCommand {
         match self {
             Self::List => {
                 let answer = list(invocation).await?;
-                invocation.printer.list(&answer.replicas, "no replicas")
+                invocation.printer.list(&answer.replicas, "no replicas")?;
+                // Scripts count the lines of the table, so this goes to stderr.
+                if matches!(invocation.printer.format(), Format::Table | Format::Wide) {
+                    message(&format!("Redundancy: {}", redundancy_line(&answer).text()));
+                }
+                Ok(())
             }
             Self::Add(arguments) => add(arguments, invocation).await,
             Self::Remove { replica } => remove(&replica, invocation).await,
@@ -74,12 +83,23 @@ impl ReplicaCommand {
 /// What the group says of its replicas; the leader is asked first, for it knows most.
 pub(crate) async fn list(invocation: &Invocation) -> Result<api::ListReplicasResponse, Failure> {
     let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
-    let answer = invocation
-        .client()?
-        .call::<ListReplicas>(api::ListReplicasRequest {}, &options)
-        .await
-        .map_err(|error| Failure::from_call("list the replicas", &error))?;
-    Ok(answer.message)
+    let listed = fetch(&invocation.client()?, &options).await;
+    listed.map_err(|error| Failure::from_call("list the replicas", &error))
+}
+
+/// Calls `ListReplicas`, and returns the leader's response if there is one to be had.
+pub(crate) async fn fetch(
+    client: &Client,
+    options: &CallOptions,
+) -> Result<api::ListReplicasResponse, CallError> {
+    let call = || client.call::<ListReplicas>(api::ListReplicasRequest {}, options);
+    let mut group = call().await?.message;
+    // A follower answers by itself when the leader changes during the call. It can relay a second
+    // call to the new leader.
+    if !options.stale && group.leader_id != 0 && group.answered_by != group.leader_id {
+        group = call().await.map_or(group, |answer| answer.message);
+    }
+    Ok(redundancy::with_states(group))
 }
 
 async fn add(arguments: AddArguments, invocation: &mut Invocation) -> Result<(), Failure> {

@@ -9,11 +9,11 @@ use super::{
     invocation::Invocation,
     output::{CLEAR, Format, message, message_value},
     overview::Overview,
-    signals,
+    replica, signals,
 };
-use crate::client::{
-    CallOptions, Client,
-    rpc::{GetFleetStatus, ListReplicas},
+use crate::{
+    client::{CallOptions, Client, rpc::GetFleetStatus},
+    redundancy::{Outlook, Redundancy},
 };
 
 /// Between two looks of `--watch`.
@@ -56,9 +56,9 @@ pub(crate) async fn look(client: &Client, options: &CallOptions) -> Result<Overv
     let failed = |error| Failure::from_call("read the status", &error);
     let (fleet, replicas) = tokio::join!(
         client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), options),
-        client.call::<ListReplicas>(api::ListReplicasRequest {}, options),
+        replica::fetch(client, options),
     );
-    Ok(Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)?.message })
+    Ok(Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? })
 }
 
 /// Without a leader: shows what some replica last knew, and answers why that is all.
@@ -143,15 +143,20 @@ fn print_again(overview: &Overview, invocation: &mut Invocation) -> Result<(), F
 fn value(overview: &Overview) -> Result<Value, Failure> {
     let mut value = message_value("navarch.GetFleetStatusResponse", &overview.fleet)?;
     let group = message_value("navarch.ListReplicasResponse", &overview.group)?;
-    let quorum = overview.quorum();
+    let redundancy = Redundancy::of(&overview.group);
+    let tolerance = match redundancy.outlook() {
+        Outlook::Tolerates(count) => Some(count),
+        Outlook::NoMajority | Outlook::NoLeader | Outlook::Unknown => None,
+    };
     if let (Value::Object(object), Value::Object(mut group)) = (&mut value, group) {
         for key in ["replicas", "leader_id", "answered_by"] {
             object.insert(key.to_owned(), group.remove(key).unwrap_or_default());
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));
-        object.insert("voters".to_owned(), json!(quorum.voters));
-        object.insert("voters_heard".to_owned(), json!(quorum.heard));
-        object.insert("quorum".to_owned(), json!(quorum.needed));
+        object.insert("voters".to_owned(), json!(redundancy.voters()));
+        object.insert("voters_heard".to_owned(), json!(redundancy.reachable()));
+        object.insert("quorum".to_owned(), json!(redundancy.needed()));
+        object.insert("failure_tolerance".to_owned(), json!(tolerance));
     }
     Ok(value)
 }

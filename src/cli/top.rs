@@ -7,12 +7,14 @@ use super::{
     duration,
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{CLEAR, Cell, Column, message, render},
+    output::{CLEAR, Cell, Column, message, render, render_pairs},
+    overview::redundancy_line,
+    replica,
     rows::dollars,
     signals,
 };
 use crate::client::{
-    Client,
+    CallOptions, Client,
     rpc::{GetCosts, ListNodes, ListPools},
 };
 
@@ -82,10 +84,15 @@ fn is_passing(failure: &Failure) -> bool {
 
 async fn look(client: &Client, invocation: &Invocation) -> Result<String, Failure> {
     const WHAT: &str = "look at the fleet";
-    let (pools, costs, nodes) = tokio::try_join!(
+    let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
+    let group = async {
+        replica::fetch(client, &options).await.map_err(|error| Failure::from_call(WHAT, &error))
+    };
+    let (pools, costs, nodes, group) = tokio::try_join!(
         invocation.call_on::<ListPools>(client, WHAT, api::ListPoolsRequest {}),
         invocation.call_on::<GetCosts>(client, WHAT, api::GetCostsRequest::default()),
         invocation.call_on::<ListNodes>(client, WHAT, api::ListNodesRequest::default()),
+        group,
     )?;
     let screen = invocation.printer.screen();
     let costs_of: HashMap<_, _> = costs.costs.iter().map(|one| (one.name.as_str(), one)).collect();
@@ -118,11 +125,12 @@ async fn look(client: &Client, invocation: &Invocation) -> Result<String, Failur
     let total = costs.total.unwrap_or_default();
     let rows: Vec<_> = pools.pools.iter().map(pool).collect();
     let mut text = format!(
-        "{} machines, {} an hour, {} this month; {} nodes are not active\n\n{}",
+        "{} machines, {} an hour, {} this month; {} nodes are not active\n{}\n\n{}",
         total.machines,
         dollars(total.dollars_an_hour.unwrap_or_default()),
         dollars(total.dollars),
         sick.len(),
+        render_pairs(&[("Redundancy", redundancy_line(&group))], screen),
         render(&POOLS, &rows, false, screen)
     );
     if !sick.is_empty() {

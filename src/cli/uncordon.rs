@@ -1,14 +1,16 @@
+use std::collections::BTreeMap;
+
 use clap::Args;
 use navarch_proto::api;
 
 use super::{
-    choices::CommandTypeChoice,
+    choices::{CommandTypeChoice, short},
     failure::Failure,
     get,
     invocation::Invocation,
-    issue::{Order, run_all},
+    issue::{Order, send_all},
     node_selection::NodeSelection,
-    output::message_value,
+    output::{Format, message, message_value, one_line_of},
 };
 use crate::client::rpc::ClearRuleVerdicts;
 
@@ -35,16 +37,64 @@ impl UncordonArguments {
         // A verdict is cleared for a node that somebody has looked at, not for all of a pool.
         let is_cordoned =
             |node: &api::NodeInfo| node.status() == api::NodeStatus::Cordoned && !node.spare;
+        let mut before = BTreeMap::new();
         let mut orders = Vec::new();
         for node in nodes.resolve(invocation, is_cordoned).await? {
-            let before = get::fetch(invocation, &node).await?;
-            let mut done = format!("node {node} takes work again");
-            if before.status() == api::NodeStatus::Unhealthy {
-                done.push_str("; its unhealthy verdict is cleared");
-            }
-            orders.push((Order::new(&node, CommandTypeChoice::Uncordon, reason.clone()), done));
+            before.insert(node.clone(), get::fetch(invocation, &node).await?);
+            let order = Order::new(&node, CommandTypeChoice::Uncordon, reason.clone());
+            orders.push((order, String::new()));
         }
-        run_all(orders, invocation).await
+        // There is no prompt: a script that is started from a terminal would wait for the answer.
+        let count = orders.len();
+        let (mut done, failures) = send_all(orders, invocation).await?;
+        let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
+        for line in &mut done {
+            let after = get::fetch(invocation, &line.name).await.ok();
+            let faults = before.get(&line.name).map(overridden).unwrap_or_default();
+            let text = format!("node {} {}{faults}", line.name, outcome(after.as_ref()));
+            line.text = one_line_of(&text);
+            if !shows_text && !faults.is_empty() {
+                message(&line.text);
+            }
+        }
+        invocation.printer.results(&done, count > 1)?;
+        Failure::of_many(failures, count)
+    }
+}
+
+/// Describes the node after the uncordon, which does not always make it take work.
+fn outcome(after: Option<&api::NodeInfo>) -> String {
+    let Some(node) = after else { return "is uncordoned".to_owned() };
+    let obstacle = match node.status() {
+        _ if node.lost => "sends no heartbeats".to_owned(),
+        _ if node.spare => "is kept as a spare".to_owned(),
+        api::NodeStatus::Active if node.cordoned_in_scheduler.is_empty() => {
+            return "takes work again".to_owned();
+        }
+        api::NodeStatus::Active => {
+            format!("is still cordoned in the scheduler ({})", node.cordoned_in_scheduler)
+        }
+        status => format!("is {} again", short(status.as_str_name(), "NODE_STATUS")),
+    };
+    format!("is uncordoned, but {obstacle}")
+}
+
+/// Names the faults that the node had before the uncordon; empty if it had none.
+fn overridden(before: &api::NodeInfo) -> String {
+    const CLEARED: &str = "; its unhealthy verdict is cleared";
+    if !before.unhealthy_reasons.is_empty() {
+        return format!("{CLEARED}: {}", before.unhealthy_reasons.join("; "));
+    }
+    match before.health_status() {
+        // Replicas of releases up to 0.2.0 report the rule, but not its reason.
+        api::HealthStatus::Unhealthy if !before.lost => {
+            format!("{CLEARED}: {}", before.health_rule)
+        }
+        _ if before.status() == api::NodeStatus::Unhealthy && !before.lost => {
+            format!("{CLEARED}: {}", before.reason)
+        }
+        api::HealthStatus::Degraded => format!("; it is degraded: {}", before.health_rule),
+        _ => String::new(),
     }
 }
 
@@ -62,4 +112,44 @@ async fn clear(
     }
     let value = message_value("navarch.ClearRuleVerdictsResponse", &answer)?;
     invocation.printer.result(&text, &rule, &value)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(status: api::NodeStatus, health: api::HealthStatus) -> api::NodeInfo {
+        api::NodeInfo { status: status.into(), health_status: health.into(), ..Default::default() }
+    }
+
+    #[test]
+    fn verdict_of_a_draining_node_is_named_after_a_healthy_report() {
+        let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Healthy);
+        assert_eq!(overridden(&before), "");
+        before.unhealthy_reasons = vec!["XID 79".to_owned(), "XID 48".to_owned()];
+        assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: XID 79; XID 48");
+    }
+
+    #[test]
+    fn rule_is_named_if_the_replica_reports_no_reasons() {
+        let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Unhealthy);
+        before.health_rule = "fatal-xid".to_owned();
+        assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: fatal-xid");
+    }
+
+    #[test]
+    fn lost_node_has_no_verdict_to_clear_and_takes_no_work() {
+        let mut lost = node(api::NodeStatus::Unhealthy, api::HealthStatus::Unhealthy);
+        lost.lost = true;
+        assert_eq!(overridden(&lost), "");
+        assert_eq!(outcome(Some(&lost)), "is uncordoned, but sends no heartbeats");
+    }
+
+    #[test]
+    fn node_that_the_scheduler_holds_is_not_said_to_take_work() {
+        let mut after = node(api::NodeStatus::Active, api::HealthStatus::Healthy);
+        assert_eq!(outcome(Some(&after)), "takes work again");
+        after.cordoned_in_scheduler = "new cables".to_owned();
+        assert!(outcome(Some(&after)).ends_with("still cordoned in the scheduler (new cables)"));
+    }
 }

@@ -45,6 +45,7 @@ impl Node {
             health_rule: self.health.rule.to_string(),
             health_event: self.health.event.as_deref().cloned(),
             health_also_found_by: self.health.also.iter().map(|one| one.rule.to_string()).collect(),
+            unhealthy_reasons: self.health.active_descriptions(),
             drained: matches!(
                 self.administrative,
                 SchedulingState::Draining(Drain { drained: true, .. })

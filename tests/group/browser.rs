@@ -5,7 +5,7 @@ use navarch_proto::api;
 use crate::{LIMIT, Turn, group};
 
 /// An HTTP client without TLS.
-fn browser() -> reqwest::Client {
+pub(crate) fn browser() -> reqwest::Client {
     // Only the first call installs it; reqwest wants one even where no TLS is spoken.
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::new()

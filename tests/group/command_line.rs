@@ -25,7 +25,7 @@ pools:
 ";
 
 /// The exit code, and all that was said.
-fn run(servers: &str, line: &str) -> (i32, String) {
+pub(crate) fn run(servers: &str, line: &str) -> (i32, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_navarch"))
         .args(["-s", servers])
         .args(line.split_whitespace())

@@ -7,6 +7,8 @@
 //! | `agents` | real agents execute each command once while answers are lost, and deliver what they saw when cut off and killed |
 //! | `membership` | a wiped replica comes back under a new id; three become five and three again |
 //! | `browser` | the journal as server-sent events |
+//! | `web_ui` | forms have no default action, and an uncordon needs a confirmation of each active fault |
+//! | `redundancy` | the web UI, the CLI and the metrics count live voters, and agree |
 //! | `clouds` | pools at clouds that speak as Lambda, AWS and Google do, with agents that prove that they were bought |
 //! | `own_machines` | pools of hosts behind an sshd, and of containers, with real agents |
 //! | `command_line` | commands say what is so and what to do, also of a replica or a group that cannot serve |
@@ -64,6 +66,7 @@ mod peers;
 mod people;
 mod pools;
 mod queue;
+mod redundancy;
 mod released;
 mod restore;
 mod scenarios;
@@ -72,6 +75,7 @@ mod set_up;
 mod steps;
 mod strangers;
 mod tls;
+mod web_ui;
 mod wire;
 mod workloads;
 

@@ -29,6 +29,7 @@ TOKEN = "a-token-of-operators"
 # How WebDriver names an element in its answers, and some keys. Source: W3C, "WebDriver", sections 12 and 17.4.2.
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 TAB, ENTER, RIGHT = "\ue004", "\ue007", "\ue014"
+XID_79 = {"eventType": "HEALTH_EVENT_TYPE_XID", "gpuIndex": 0, "metrics": {"xid_code": "79"}, "message": "GPU has fallen off the bus."}
 ARGUMENTS = [
     "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--no-proxy-server",
     "--disable-background-networking", "--disable-component-update", "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1",
@@ -38,7 +39,7 @@ WICKED = "<img src=x onerror=alert(1)>\u202e&"
 SHOWN = WICKED.replace("\u202e", " ")
 # A provider's message that also steers terminals, and ends the isolation of its direction (U+2069) before it turns it.
 REFUSAL = "<img src=x onerror=alert(2)></bdi>&amp;\x1b[2J\x07\x00\r\n\u2069\u202e sold out"
-# The timings keep one leader while Chromium takes the processors.
+# The timings keep one leader while Chromium takes the processors. A broken node stays until the checks are done with it.
 FLEET = """server: {heartbeat_interval: 5s, health_check_interval: 10s, autoscale_interval: 5s}
 cluster:
   replica: r1
@@ -48,7 +49,7 @@ providers:
   fake: {type: fake}
   refusing: {type: http, url: "http://127.0.0.1:PORT"}
 pools:
-  training: {provider: fake, instance_type: h100-8x, region: local, min_nodes: 16, max_nodes: 24}
+  training: {provider: fake, instance_type: h100-8x, region: local, min_nodes: 16, max_nodes: 24, health: {auto_replace: false}}
   held: {provider: refusing, instance_type: h100-8x, region: local, min_nodes: 0, max_nodes: 2}
 """
 # The words of Latin letters that the page draws from right to left.
@@ -122,6 +123,9 @@ class Browser:
         element = self.ask("POST", "/element", {"using": "css selector", "value": selector})[ELEMENT]
         self.ask("POST", f"/element/{element}/click", {})
 
+    def focus(self, selector: str) -> None:
+        self.run("document.querySelector(arguments[0]).focus()", selector)
+
     def press(self, keys: str) -> None:
         strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
         self.ask("POST", "/actions", {"actions": [{"type": "key", "id": "keys", "actions": strokes}]})
@@ -178,11 +182,25 @@ class Group:
         listed = self.navarch("-o", "json", "node", "list")
         return [one["nodeId"] if "nodeId" in one else one["node_id"] for one in json.loads(listed)] if listed.strip() else []
 
+    def report_xid_79(self, node: str) -> None:
+        body = json.dumps({"nodeId": node, "events": [XID_79]}).encode()
+        headers = {"content-type": "application/json", "authorization": f"Bearer {TOKEN}"}
+        request = urllib.request.Request(self.url(0, "/navarch.ControlPlaneService/ReportHealth"), body, headers)
+        urllib.request.urlopen(request, timeout=60).close()
+
     def kill(self, name: str) -> None:
         """Ends a replica by its process id, which dev writes down."""
         children = subprocess.run(["pgrep", "-P", str(self.process.pid), "-f", f"{name}.yaml"], capture_output=True, text=True, check=False)
         for process in children.stdout.split():
             os.kill(int(process), signal.SIGKILL)
+
+
+def open_signed_in(browser: Browser, url: str) -> None:
+    """Opens a page, and signs in again if the session is that of another replica."""
+    browser.go(url)
+    if "sign-in" in browser.run("return location.pathname"):
+        browser.click("[name=token]")
+        browser.press(TOKEN + ENTER)
 
 
 def signs_in(browser: Browser, group: Group) -> None:
@@ -235,14 +253,70 @@ def the_keyboard_is_enough(browser: Browser, group: Group) -> None:
     assert browser.run(squares) == 1, "an arrow goes to the next square"
 
 
+def press_enter_in_each_field(browser: Browser, forms: list[str]) -> None:
+    """Fills in each form so that it is valid, and presses Enter in each of its fields. The page must stay."""
+    browser.run("document.body.dataset.mark = 'same page'")
+    for form in forms:
+        browser.focus(f"{form} [name=reason]")
+        browser.press("by accident")
+        fields = browser.run("return [...document.querySelectorAll(arguments[0])].map(one => one.name)", f"{form} input:not([type=hidden])")
+        for name in fields:
+            browser.click(f"{form} [name={name}]")
+        assert browser.run("return document.querySelector(arguments[0]).checkValidity()", form), f"{form} is not filled in"
+        for name in fields:
+            browser.focus(f"{form} [name={name}]")
+            browser.press(ENTER)
+            # A request that is not sent gives no event to wait for.
+            time.sleep(0.5)
+            assert browser.run("return document.body.dataset.mark") == "same page", f"Enter in {form} [name={name}] sent the form"
+
+
+def enter_in_a_field_changes_nothing(browser: Browser, group: Group) -> None:
+    """Covers each form that changes something, with and without JavaScript."""
+    broken, healthy = group.nodes()[7:9]
+    group.report_xid_79(broken)
+    for without_script in (False, True):
+        browser.devtools("Emulation.setScriptExecutionDisabled", value=without_script)
+        for node in (healthy, broken):
+            browser.go(group.url(1, f"/ui/node?id={node}"))
+            press_enter_in_each_field(browser, ["#act"])
+            browser.click("#acts summary")
+            press_enter_in_each_field(browser, ["#replace"])
+        browser.click("[value=uncordon]")
+        wait_for("the confirmation", lambda: "XID 79" in browser.text("#confirm"), browser.text)
+        press_enter_in_each_field(browser, ["#confirm"])
+        browser.go(group.url(1, "/ui/pool?name=training"))
+        press_enter_in_each_field(browser, ["#scale", "#pause-pool"])
+    browser.devtools("Emulation.setScriptExecutionDisabled", value=False)
+    assert "by accident" not in group.navarch("events", "--since", "0")
+
+
+def a_fault_needs_a_confirmation(browser: Browser, group: Group) -> None:
+    """The fault appears while the operator types, after the page was drawn."""
+    node = group.nodes()[9]
+    group.navarch("cordon", node, "--reason", "new cables")
+    browser.go(group.url(1, f"/ui/node?id={node}"))
+    wait_for("the cordon", lambda: "cordoned" in browser.text("#state"), browser.text)
+    browser.focus("#act [name=reason]")
+    browser.press("ticket 4417")
+    group.report_xid_79(node)
+    wait_for("the fault beside the form", lambda: "XID 79" in browser.text("#state"), browser.text)
+    browser.click("[value=uncordon]")
+    wait_for("the confirmation", lambda: "XID 79" in browser.text("#confirm"), browser.text)
+    assert "ticket 4417" not in group.navarch("events", "--subject", node)
+    keep_picture(browser, "confirmation")
+    browser.click("[name=confirmed]")
+    browser.click("[value=uncordon]")
+    wait_for("the cleared verdict", lambda: "(fatal-xid) was cleared by operator" in browser.text("#state"), browser.text)
+    assert "ticket 4417" in group.navarch("events", "--subject", node)
+    keep_picture(browser, "node-uncordoned")
+
+
 def pages_follow_the_fleet(browser: Browser, group: Group) -> None:
     """Without it a page that is left open would show yesterday's fleet."""
     node = group.nodes()[5]
     state = f"return document.querySelector('[href=\"node?id={node}\"]')?.className"
-    browser.go(group.url(1, "/ui/"))
-    if "sign-in" in browser.run("return location.pathname"):
-        browser.click("[name=token]")
-        browser.press(TOKEN + ENTER)
+    open_signed_in(browser, group.url(1, "/ui/"))
     wait_for("the second replica's page", lambda: browser.run(state) in list("abcd"))
     group.navarch("cordon", node, "--reason", "seen elsewhere")
     wait_for("the square's change", lambda: browser.run(state) == "k")
@@ -285,10 +359,25 @@ def pages_outlive_their_leader(browser: Browser, group: Group) -> None:
     browser.go(group.url(1, "/ui/"))
     group.kill("r1")
     wait_for("another leader", lambda: "leads" in browser.text("#head") and "r1 leads" not in browser.text("#head"))
+    line = "r1 is unreachable; no further replica may fail"
+    for name, path in (("fleet", "/ui/"), ("replicas", "/ui/replicas")):
+        for replica in (2, 1):
+            open_signed_in(browser, group.url(replica, path))
+            wait_for(f"the redundancy on {path}", lambda: line in browser.text("#head"), browser.text)
+        keep_picture(browser, f"{name}-one-down")
     group.kill("r3")
     wait_for("the banner", lambda: "No leader" in browser.text("#banners"))
     browser.go(group.url(1, f"/ui/node?id={node}"))
     assert browser.run("return document.querySelector('#acts fieldset').disabled"), "nothing can be changed"
+
+
+def keep_picture(browser: Browser, name: str) -> None:
+    """Saves the current page, if pictures were requested."""
+    if len(sys.argv) > 1:
+        folder = pathlib.Path(sys.argv[1])
+        folder.mkdir(parents=True, exist_ok=True)
+        browser.picture(folder / f"{name}.png", 1400, "light")
+        browser.devtools("Emulation.clearDeviceMetricsOverride")
 
 
 def pictures(browser: Browser, group: Group, folder: pathlib.Path) -> None:
@@ -314,7 +403,7 @@ def main() -> None:
             group, browser = Group(programs), Browser(programs)
             checks = [
                 signs_in, strange_names_are_text, the_keyboard_is_enough, pages_follow_the_fleet, messages_of_providers_are_text,
-                pages_are_for_everybody,
+                enter_in_a_field_changes_nothing, a_fault_needs_a_confirmation, pages_are_for_everybody,
             ]
             for check in checks:
                 check(browser, group)

@@ -63,8 +63,8 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             node_id,
             reason,
             command_id,
+            keep_verdict: parameters.get("keep_verdict").is_some_and(|keep| keep == "true"),
             parameters,
-            keep_verdict: false,
             keep_cordon: false,
         }),
         NodeCommandType::Drain => {
@@ -124,6 +124,18 @@ mod tests {
             let Kind::DrainNode(drain) = kind else { panic!("{kind:?}") };
             assert_eq!(drain.deadline_ms, expected, "{deadline:?}");
         }
+    }
+
+    #[test]
+    fn uncordon_clears_the_verdict_unless_asked_to_keep_it() {
+        let keeps = |request| match proposal(request, String::new(), 0).unwrap() {
+            Kind::UncordonNode(uncordon) => uncordon.keep_verdict,
+            kind => panic!("{kind:?}"),
+        };
+        let mut uncordon = request(NodeCommandType::Uncordon.into(), None);
+        assert!(!keeps(uncordon.clone()));
+        uncordon.parameters.insert("keep_verdict".to_owned(), "true".to_owned());
+        assert!(keeps(uncordon));
     }
 
     /// Without it a type of a newer client would be taken for another one.

@@ -2,7 +2,10 @@ use navarch_cluster::{ReplicaId, ReplicaStatus};
 use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo};
 use tonic::Status;
 
-use crate::api::call::{Answer, Api, Call};
+use crate::{
+    api::call::{Answer, Api, Call},
+    redundancy,
+};
 
 /// Lists the group's replicas as this one sees them; the leader sees their progress.
 pub(in crate::api) async fn list_replicas(
@@ -10,14 +13,22 @@ pub(in crate::api) async fn list_replicas(
     _: ListReplicasRequest,
 ) -> Result<Answer<ListReplicasResponse>, Status> {
     call.require_member()?;
-    let status = call.api.replica().status();
-    let message = ListReplicasResponse {
-        replicas: status.replicas.iter().map(|replica| info(replica, status.term)).collect(),
-        cluster_id: status.cluster_id.unwrap_or_default(),
-        leader_id: status.leader.map_or(0, |id| id.0),
-        answered_by: status.local.map_or(0, |id| id.0),
-    };
-    Ok(Answer { message, index: call.api.store.view().index })
+    Ok(Answer { message: call.api.replica_list(), index: call.api.store.view().index })
+}
+
+impl Api {
+    /// Returns the replicas and their states as this replica sees them.
+    pub(in crate::api) fn replica_list(&self) -> ListReplicasResponse {
+        let status = self.replica().status();
+        let mut group = ListReplicasResponse {
+            replicas: status.replicas.iter().map(|replica| info(replica, status.term)).collect(),
+            cluster_id: status.cluster_id.unwrap_or_default(),
+            leader_id: status.leader.map_or(0, |id| id.0),
+            answered_by: status.local.map_or(0, |id| id.0),
+        };
+        redundancy::set_states(&mut group, self.replica().contact_limit());
+        group
+    }
 }
 
 /// A replica as the wire shows it.
@@ -40,15 +51,11 @@ fn info(replica: &ReplicaStatus, term: u64) -> ReplicaInfo {
         disk_free_bytes: vitals.disk_free_bytes,
         disk_size_bytes: vitals.disk_size_bytes,
         certificate_ends: vitals.certificate_ends,
+        state: String::new(),
     }
 }
 
 /// One replica of the group as this one sees it.
 pub(super) fn replica(api: &Api, id: ReplicaId) -> Option<ReplicaInfo> {
-    let status = api.replica().status();
-    status
-        .replicas
-        .iter()
-        .find(|replica| replica.id == id)
-        .map(|replica| info(replica, status.term))
+    api.replica_list().replicas.into_iter().find(|replica| replica.id == id.0)
 }

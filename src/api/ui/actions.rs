@@ -6,9 +6,10 @@ use axum::{
     Form,
     body::{Body, to_bytes},
     extract::{Query, State},
-    http::{HeaderMap, Request, Uri, header},
+    http::{HeaderMap, Request, StatusCode, Uri, header},
     response::{IntoResponse as _, Redirect, Response},
 };
+use maud::Markup;
 use navarch_proto::{
     api::{
         IssueCommandRequest, IssueCommandResponse, NodeCommandType, PausePoolRequest,
@@ -22,14 +23,20 @@ use serde::Deserialize;
 use tonic::{Code, Status};
 use tower::ServiceExt as _;
 
-use super::{Named, Ui, failed, page::PATIENCE, words};
+use super::{
+    Named, Ui, failed,
+    faults::{Faults, confirmation},
+    page::{PATIENCE, Seen},
+    words,
+};
 use crate::api::{
     call::{CallContext, Consistency},
+    errors::from_read,
     principal::Principal,
     routes,
 };
 
-const CONTROL: &str = "/navarch.ControlPlaneService";
+const ISSUE_COMMAND: &str = "/navarch.ControlPlaneService/IssueCommand";
 const OPERATOR: &str = "/navarch.OperatorService";
 
 #[derive(Debug, Default, Deserialize)]
@@ -41,6 +48,8 @@ pub(super) struct ActionForm {
     /// Made with the form: a second sending is the same call.
     request: String,
     sure: String,
+    /// The ids of the faults that the operator has confirmed.
+    confirmed: String,
     nodes: Option<u32>,
 }
 
@@ -53,9 +62,19 @@ pub(super) async fn of_node(
 ) -> Response {
     let done = async {
         let principal = admit(&ui, (&headers, &uri), &form)?;
+        let mut parameters = BTreeMap::from([("reason".to_owned(), form.reason.clone())]);
         let command = match form.what.as_str() {
             "cordon" => NodeCommandType::Cordon,
-            "uncordon" => NodeCommandType::Uncordon,
+            "uncordon" => {
+                if let Some(page) = unconfirmed(&ui, &principal, &named.id, &form).await? {
+                    return Ok(Some(page));
+                }
+                if form.confirmed.is_empty() {
+                    // A verdict can still arrive between that check and the command.
+                    parameters.insert("keep_verdict".to_owned(), "true".to_owned());
+                }
+                NodeCommandType::Uncordon
+            }
             "drain" => NodeCommandType::Drain,
             "replace" if form.sure == "yes" => {
                 let request = RepairNodeRequest {
@@ -66,21 +85,41 @@ pub(super) async fn of_node(
                 let path = format!("{OPERATOR}/RepairNode");
                 let done: Result<RepairNodeResponse, _> =
                     call(&ui, &principal, (&path, &form.request), &request).await;
-                return done.map(drop);
+                return done.map(|_| None);
             }
             _ => return Err(unclear(&form)),
         };
         let request = IssueCommandRequest {
             node_id: named.id.clone(),
             command_type: command.into(),
-            parameters: BTreeMap::from([("reason".to_owned(), form.reason.clone())]),
+            parameters,
         };
-        let path = format!("{CONTROL}/IssueCommand");
         let done: Result<IssueCommandResponse, _> =
-            call(&ui, &principal, (&path, &form.request), &request).await;
-        done.map(drop)
+            call(&ui, &principal, (ISSUE_COMMAND, &form.request), &request).await;
+        done.map(|_| None)
     };
-    answer(done.await, &words::node_url(&named.id))
+    match done.await {
+        Ok(Some(confirmation)) => (StatusCode::CONFLICT, confirmation).into_response(),
+        done => answer(&ui, done.map(drop), &words::node_url(&named.id)).await,
+    }
+}
+
+/// Returns the confirmation page if the node has a fault that the form does not confirm. The read
+/// is linearizable, because the fault may be newer than the page and than this replica's state.
+async fn unconfirmed(
+    ui: &Ui,
+    principal: &Principal,
+    node_id: &str,
+    form: &ActionForm,
+) -> Result<Option<Markup>, Status> {
+    check_role(principal, ISSUE_COMMAND)?;
+    let view = ui.api.store.linearizable_view(ui.api.clock().now() + PATIENCE).await;
+    view.map_err(|error| from_read(&error))?;
+    let seen = Seen::new(&ui.api, principal.clone());
+    // The command itself refuses a node that is unknown or terminated.
+    let node = seen.fleet.node(node_id).filter(|node| !node.is_gone());
+    let node = node.filter(|node| !Faults::of(node).are_confirmed_by(&form.confirmed));
+    Ok(node.map(|node| confirmation(&seen, node, &form.reason)))
 }
 
 pub(super) async fn of_pool(
@@ -114,21 +153,27 @@ pub(super) async fn of_pool(
             _ => Err(unclear(&form)),
         }
     };
-    answer(done.await, &words::pool_url(&named.name))
+    answer(&ui, done.await, &words::pool_url(&named.name)).await
 }
 
 fn unclear(form: &ActionForm) -> Status {
-    Status::invalid_argument(format!(
-        "the form says neither what to do nor that you are sure ({:?})",
-        form.what
-    ))
+    Status::invalid_argument(match form.what.as_str() {
+        "" => "nothing was changed, because the form names no action; use one of its buttons"
+            .to_owned(),
+        what => {
+            format!("nothing was changed, because the action {what:?} is unknown or not confirmed")
+        }
+    })
 }
 
-fn answer(done: Result<(), Status>, page: &str) -> Response {
-    match done {
-        Ok(()) => Redirect::to(page).into_response(),
-        Err(status) => failed(&status),
+async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
+    if let Err(status) = done {
+        return failed(&status);
     }
+    // A follower may not have applied the change yet, and the next page must show it. The change
+    // is made even if this read fails.
+    let _ = ui.api.store.linearizable_view(ui.api.clock().now() + PATIENCE).await;
+    Redirect::to(page).into_response()
 }
 
 fn admit(
@@ -157,6 +202,16 @@ pub(super) fn check_origin(headers: &HeaderMap, uri: &Uri) -> Result<String, Sta
     }
 }
 
+fn check_role(principal: &Principal, path: &str) -> Result<(), Status> {
+    if routes::find(path).is_some_and(|route| route.admits(principal)) {
+        return Ok(());
+    }
+    Err(Status::permission_denied(format!(
+        "{} may not do that; an admin can give you another role",
+        principal.name()
+    )))
+}
+
 /// Calls a method as `principal`, here or at the leader.
 pub(super) async fn call<Q: Message, R: Message + Default>(
     ui: &Ui,
@@ -164,12 +219,7 @@ pub(super) async fn call<Q: Message, R: Message + Default>(
     (path, request_id): (&str, &str),
     message: &Q,
 ) -> Result<R, Status> {
-    if !routes::find(path).is_some_and(|route| route.admits(principal)) {
-        return Err(Status::permission_denied(format!(
-            "{} may not do that; an admin can give you another role",
-            principal.name()
-        )));
-    }
+    check_role(principal, path)?;
     let id = if request_id.is_empty() || request_id.len() > 64 {
         ui.api.new_id()
     } else {

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use maud::{Markup, html};
-use navarch_fleet::{LogTime, Node, SchedulingState};
+use navarch_fleet::{Liveness, LogTime, Node, SchedulingState};
+use navarch_proto::api::ListReplicasResponse;
 
 use super::{
     page::Seen,
+    replicas::redundancy_line,
     square::Square,
     words::{foreign, node_url, number, pool_url, since},
 };
+use crate::redundancy::Redundancy;
 
 /// Entries on the page; the squares show the others.
 const MOST: usize = 30;
@@ -24,7 +27,7 @@ pub(super) struct Want {
 }
 
 /// What wants a person, the worst first; and how many nodes more than are listed.
-pub(super) fn wants(seen: &Seen) -> (Vec<Want>, usize) {
+pub(super) fn wants(seen: &Seen, group: &ListReplicasResponse) -> (Vec<Want>, usize) {
     let mut nodes: Vec<(Square, &Arc<Node>)> = seen
         .fleet
         .nodes()
@@ -45,7 +48,8 @@ pub(super) fn wants(seen: &Seen) -> (Vec<Want>, usize) {
         why: why(node, seen),
     };
     let more = nodes.len().saturating_sub(MOST);
-    let mut wants: Vec<Want> = nodes.into_iter().take(MOST).map(of_node).collect();
+    let mut wants: Vec<Want> = of_group(group).into_iter().collect();
+    wants.extend(nodes.into_iter().take(MOST).map(of_node));
     for pool in seen.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
         let name = pool.name.as_str();
         if seen.fleet.pool_counts(name).size() < seen.fleet.wanted_size(pool) {
@@ -72,17 +76,31 @@ pub(super) fn wants(seen: &Seen) -> (Vec<Want>, usize) {
     (wants, more)
 }
 
+/// Returns an entry unless all voters are known to be live.
+fn of_group(group: &ListReplicasResponse) -> Option<Want> {
+    (!Redundancy::of(group).is_complete()).then(|| Want {
+        square: None,
+        name: html! { a href="/ui/replicas" { "Replicas" } },
+        is: "",
+        since: None,
+        why: redundancy_line(group),
+    })
+}
+
 /// Why a node is as it is, and what becomes of it.
 pub(super) fn why(node: &Node, seen: &Seen) -> Markup {
     let replaced = seen.fleet.instance_of(node);
     let successor = replaced.and_then(|one| one.replaced_by.as_ref());
-    let reason = match node.reason() {
-        "" if seen.is_silent(node) => "no heartbeat",
-        "" => "nobody said why",
-        reason => reason,
+    // The reason of the last cordon, drain or uncordon does not explain a fault.
+    let reason = match (Square::of(node, seen), &node.liveness) {
+        (Square::Unhealthy | Square::Degraded, _) => node.health.description(),
+        (Square::Silent, Liveness::Lost(loss)) => loss.reason.to_string(),
+        (Square::Silent, Liveness::Beating) => "no heartbeat".to_owned(),
+        _ => node.administrative_reason.to_string(),
     };
+    let reason = if reason.is_empty() { "no reason was given" } else { &reason };
     html! {
-        (foreign(reason)) "."
+        (foreign(reason.trim_end_matches('.'))) "."
         @if let SchedulingState::Draining(drain) = node.administrative {
             @if drain.drained { " It is drained." } @else { " It drains." }
         }

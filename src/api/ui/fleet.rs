@@ -2,12 +2,14 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use maud::{Markup, html};
 use navarch_fleet::{Node, Pool, dollars};
+use navarch_proto::api::ListReplicasResponse;
 use serde::Deserialize;
 
 use super::{
     attention,
     chart::chart,
     page::{Seen, news, page},
+    replicas::{leadership, redundancy_line},
     square::{Square, band, is_booting, unit},
     words::{counted, foreign, money, number, pool_url},
 };
@@ -25,18 +27,18 @@ pub(super) struct Look {
 /// Squares of a group of machines, by zone.
 type Zones = BTreeMap<String, Vec<(String, Square)>>;
 
-pub(super) fn fleet(seen: &Seen, look: &Look) -> Markup {
+pub(super) fn fleet(seen: &Seen, look: &Look, group: &ListReplicasResponse) -> Markup {
     if seen.fleet.pools().next().is_none() && seen.fleet.node_count() == 0 {
-        return empty(seen);
+        return empty(seen, group);
     }
-    let wants = attention::wants(seen);
+    let wants = attention::wants(seen, group);
     let title = match wants.0.len() + wants.1 {
         0 => "All is well".to_owned(),
         count => format!("{} your attention", counted(count, "thing wants", "things want")),
     };
     let main = html! {
         div class="head" id="head" data-live {
-            div { h1 { (title) } p { (sentence(seen)) } }
+            div { h1 { (title) } p { (sentence(seen, group)) " " (redundancy_line(group)) } }
             (figures(seen))
         }
         div class="columns fleet" {
@@ -52,7 +54,7 @@ pub(super) fn fleet(seen: &Seen, look: &Look) -> Markup {
     page(seen, (&title, "/ui/"), &main)
 }
 
-fn sentence(seen: &Seen) -> String {
+fn sentence(seen: &Seen, group: &ListReplicasResponse) -> String {
     let there: Vec<_> = seen.fleet.nodes().filter(|node| !node.is_gone()).collect();
     let serving =
         there.iter().filter(|node| matches!(seen.square(node), Square::Serving(_))).count();
@@ -60,7 +62,7 @@ fn sentence(seen: &Seen) -> String {
         "{} of {} machines take work, and {}.",
         number(serving as u64),
         number(there.len() as u64),
-        seen.group()
+        leadership(group)
     )
 }
 
@@ -275,14 +277,15 @@ fn legend() -> Markup {
 }
 
 /// A group that has nothing to do yet.
-fn empty(seen: &Seen) -> Markup {
+fn empty(seen: &Seen, group: &ListReplicasResponse) -> Markup {
     let file = "providers:\n  cloud: {type: lambda, region: us-east-1}\npools:\n  training:\n    provider: cloud\n    \
                 instance_type: h100-8x\n    ssh_keys: [ops]\n    min_nodes: 1\n    max_nodes: 4";
     let main = html! {
-        div class="head" id="head" {
+        div class="head" id="head" data-live {
             div {
                 h1 { "There is no pool yet" }
-                p { "The group is ready: " (seen.group()) ". A pool says which machines you want, and how many." }
+                p { "A pool says which machines you want, and how many." }
+                p { "Group: " (leadership(group)) ". " (redundancy_line(group)) }
             }
         }
         section class="card" {

@@ -9,14 +9,17 @@
 //! | `shared` | the fleet's page, made once for all who watch it |
 //! | `words` | figures, times and foreign texts |
 //! | `session` | who looks |
-//! | `actions` | forms that change something, by the same methods as everybody calls |
+//! | `form`, `actions` | forms that change something, by the same methods as everybody calls |
+//! | `faults` | the confirmation before a node with an active fault is uncordoned |
 //! | `assets` | style sheet and script |
 
 mod actions;
 mod assets;
 mod attention;
 mod chart;
+mod faults;
 mod fleet;
+mod form;
 mod journal;
 mod node;
 mod page;
@@ -215,5 +218,6 @@ async fn show_replicas(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Markup, Response> {
-    Ok(replicas::replicas(&ui.seen(&headers, &uri)?))
+    let seen = ui.seen(&headers, &uri)?;
+    Ok(replicas::replicas(&seen, &replicas::list(&ui, &seen).await))
 }

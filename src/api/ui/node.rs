@@ -1,7 +1,7 @@
 use std::fmt::Write as _;
 
 use maud::{Markup, html};
-use navarch_fleet::{GpuIncident, LogTime, Node, SchedulingState};
+use navarch_fleet::{EventKind, GpuIncident, LogTime, Node, SchedulingState};
 use navarch_proto::api::{
     CommandInfo, GetNodeMetricsResponse, GpuIncidentKind, GpuInfo, GpuMetrics,
 };
@@ -9,7 +9,8 @@ use navarch_proto::api::{
 use super::{
     attention::why,
     chart::bar,
-    page::{Seen, fieldset, lasting, news, page},
+    form::{action_form, fieldset},
+    page::{Seen, lasting, news, page},
     square::Square,
     words::{clean, foreign, in_query, money, node_url, pool_url, since},
 };
@@ -26,7 +27,8 @@ pub(super) fn node(seen: &Seen, node: &Node, figures: &GetNodeMetricsResponse) -
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
     let main = html! {
         div class="head of-one" id="head" data-live {
-            div {
+            // The script skips `head` while its form is in use, and still updates this part.
+            div id="state" data-live {
                 nav class="crumbs" aria-label="Where" {
                     a href="/ui/" { "Fleet" }
                     @if let Some(pool) = pool { " / " a href=(pool_url(pool)) { (foreign(pool)) } }
@@ -34,7 +36,7 @@ pub(super) fn node(seen: &Seen, node: &Node, figures: &GetNodeMetricsResponse) -
                 }
                 div class="title" {
                     (square.alone()) h1 { (foreign(id)) }
-                    @if square != Square::Draining {
+                    @if square != Square::Draining && !node.is_gone() {
                         span class=(if square < Square::Draining { "pill bad" } else { "pill" }) { (square.word()) }
                     }
                     @if node.is_gone() { span class="pill" { "its machine is gone" } }
@@ -42,11 +44,7 @@ pub(super) fn node(seen: &Seen, node: &Node, figures: &GetNodeMetricsResponse) -
                         span class="pill" { @if drain.drained { "drained" } @else { "draining" } }
                     }
                 }
-                p class="why" {
-                    @if square.is_trouble() { (why(node, seen)) }
-                    @else if square == Square::Spare { "It is a spare, and takes work when its pool lacks a node." }
-                    @else { "It takes work." }
-                }
+                p class="why" { (condition(seen, node, square)) }
             }
             @if !node.is_gone() { (actions(seen, node)) }
         }
@@ -66,9 +64,41 @@ pub(super) fn node(seen: &Seen, node: &Node, figures: &GetNodeMetricsResponse) -
     page(seen, (id, "/ui/"), &main)
 }
 
-/// Makes a form's second sending the same call as its first.
-pub(super) fn hidden_request(seen: &Seen) -> Markup {
-    html! { input type="hidden" name="request" value=(seen.api.new_id()); }
+/// Says whether the node takes work, and if not, why.
+fn condition(seen: &Seen, node: &Node, square: Square) -> Markup {
+    let held = node.scheduler.as_ref().map_or("", |status| &status.cordoned_by_others);
+    let is_replaced = seen.fleet.instance_of(node).is_some_and(|one| one.replaced_by.is_some());
+    html! {
+        @if node.is_gone() { "It takes no work." }
+        @else if square.is_trouble() { (why(node, seen)) }
+        @else if square == Square::Spare { "It is a spare, and takes work when its pool lacks a node." }
+        @else {
+            @if held.is_empty() { "It takes work." }
+            @else { "It takes no new work, because it is cordoned in the scheduler: " (foreign(held)) "." }
+            @if is_replaced { " Its replacement is ordered." }
+        }
+        @if !node.is_gone() && !node.health.latched { (cleared_verdict(seen, node)) }
+    }
+}
+
+/// Names the verdict that the node's last uncordon cleared. A fault such as an XID is reported only
+/// once, so the healthy reports that follow do not show that it is gone.
+fn cleared_verdict(seen: &Seen, node: &Node) -> Markup {
+    let (subject, scope) = (format!("node/{}", node.id), seen.principal.scope());
+    let uncordons = seen.fleet.events_since(0, usize::MAX).filter(|event| {
+        event.kind == EventKind::NodeUncordoned.as_str()
+            && event.subject == subject
+            && scope.has(&event.pool)
+    });
+    let Some(event) = uncordons.last() else { return Markup::default() };
+    let at = LogTime::from_ms(event.time.as_ref().map_or(0, navarch_proto::timestamp::to_unix_ms));
+    html! {
+        @if let Some(rule) = event.changes.iter().find(|change| change.field == "rule") {
+            " " span class="warn" {
+                "Its unhealthy verdict (" (foreign(&rule.before)) ") was cleared by " (foreign(&event.actor)) " " (since(at, seen.now)) " ago."
+            }
+        }
+    }
 }
 
 fn actions(seen: &Seen, node: &Node) -> Markup {
@@ -77,23 +107,19 @@ fn actions(seen: &Seen, node: &Node) -> Markup {
     let reason = html! { input name="reason" required maxlength="500" autocomplete="off" placeholder="Why? The journal keeps it"; };
     html! {
         section class="card acts" id="acts" {
+            (action_form(seen, ("act", &node_url(id)), &html! { label { "Do something about it" (reason) } }))
             (fieldset(seen, &html! {
-                form id="act" action=(node_url(id)) method="post" {
-                    (hidden_request(seen))
-                    label { "Do something about it" (reason) }
-                }
                 div class="buttons" {
                     @if is_active { button form="act" name="do" value="cordon" { "Cordon" } }
                     @else { button form="act" name="do" value="uncordon" { "Uncordon" } }
                     button form="act" name="do" value="drain" { "Drain" }
                     details {
                         summary class="main" { "Replace now" }
-                        form class="stack" action=(node_url(id)) method="post" {
-                            (hidden_request(seen))
+                        (action_form(seen, ("replace", &node_url(id)), &html! {
                             label { "Why replace it?" (reason) }
                             label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, end the job that runs here" }
                             button class="main" name="do" value="replace" { "Replace " (foreign(id)) }
-                        }
+                        }))
                     }
                 }
             }))

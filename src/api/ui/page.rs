@@ -12,7 +12,7 @@ use navarch_fleet::{FleetState, LogTime, Node, NodeNumber};
 use super::{
     assets,
     square::Square,
-    words::{counted, foreign, number, since},
+    words::{foreign, number, since},
 };
 use crate::{
     api::{call::Api, principal::Principal},
@@ -74,28 +74,15 @@ impl Seen {
         self.api.replica().leadership().borrow().leader.is_some()
     }
 
-    /// Who leads, and whether all replicas agree, in a sentence's second half.
-    pub(super) fn group(&self) -> String {
-        let status = self.api.replica().status();
-        let leader = status.replicas.iter().find(|one| Some(one.id) == status.leader);
-        match leader {
-            Some(leader) => format!(
-                "{} leads {}",
-                leader.name,
-                counted(status.replicas.len(), "replica", "replicas").to_lowercase()
-            ),
-            None => "nobody leads the group".to_owned(),
-        }
-    }
-
     fn banners(&self) -> Markup {
         let status = self.api.replica().status();
         let open = self.fleet.breakers().filter(|(_, breaker)| breaker.is_open(self.now));
         html! {
             @if !self.is_led() {
                 p class="banner" role="status" {
-                    b { "No leader" @if let Some(ago) = status.leader_contact { " for " (super::words::span(ago)) } "." }
-                    " This is what " (status.name) " knew. Nothing can be changed until a majority of the replicas is back."
+                    b { "No leader known" @if let Some(ago) = status.leader_contact { " for " (super::words::span(ago)) } "." }
+                    " An election is under way, " (status.name) " is cut off from the other replicas, or the majority is lost."
+                    " This page shows what " (status.name) " last knew, and nothing can be changed here."
                 }
             }
             @if self.fleet.adoption().is_some() {
@@ -217,11 +204,6 @@ pub(super) fn news(seen: &Seen, subject: &str, most: usize) -> Markup {
 /// `for 5 min`
 pub(super) fn lasting(since_when: LogTime, now: LogTime) -> String {
     format!("for {}", since(since_when, now))
-}
-
-/// A form that changes something: off while nobody leads.
-pub(super) fn fieldset(seen: &Seen, fields: &Markup) -> Markup {
-    html! { fieldset disabled[!seen.is_led()] { (fields) } }
 }
 
 /// How long answers of other replicas are waited for.

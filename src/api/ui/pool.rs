@@ -4,8 +4,8 @@ use navarch_fleet::Pool;
 use super::{
     chart::{bar, chart},
     fleet::{bands, state_of, zones},
-    node::hidden_request,
-    page::{Seen, fieldset, news, page},
+    form::action_form,
+    page::{Seen, news, page},
     square::unit,
     words::{foreign, money, number, pool_url},
 };
@@ -71,22 +71,16 @@ fn actions(seen: &Seen, info: &navarch_proto::api::PoolInfo) -> Markup {
     html! {
         section class="card" {
             header { h2 { "Do something about it" } }
-            form class="stack" action=(pool_url(name)) method="post" {
-                (fieldset(seen, &html! {
-                    (hidden_request(seen))
-                    label { "Machines" input type="number" name="nodes" required min=(info.min_nodes) max=(info.max_nodes) value=(info.target); }
-                    label { "Why?" input name="reason" required maxlength="500" autocomplete="off" placeholder="The journal keeps it"; }
-                    label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, also if that ends machines" }
-                    button class="main" name="do" value="scale" { "Scale" }
-                }))
-            }
-            form class="stack" action=(pool_url(name)) method="post" {
-                (fieldset(seen, &html! {
-                    (hidden_request(seen))
-                    label { "Why?" input name="reason" required maxlength="500" autocomplete="off" placeholder="The journal keeps it"; }
-                    button name="do" value=(pause.0) { (pause.1) }
-                }))
-            }
+            (action_form(seen, ("scale", &pool_url(name)), &html! {
+                label { "Machines" input type="number" name="nodes" required min=(info.min_nodes) max=(info.max_nodes) value=(info.target); }
+                label { "Why?" input name="reason" required maxlength="500" autocomplete="off" placeholder="The journal keeps it"; }
+                label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, also if that ends machines" }
+                button class="main" name="do" value="scale" { "Scale" }
+            }))
+            (action_form(seen, ("pause-pool", &pool_url(name)), &html! {
+                label { "Why?" input name="reason" required maxlength="500" autocomplete="off" placeholder="The journal keeps it"; }
+                button name="do" value=(pause.0) { (pause.1) }
+            }))
         }
     }
 }

@@ -1,19 +1,63 @@
 use maud::{Markup, html};
-use navarch_cluster::{ReplicaStatus, Role};
 use navarch_fleet::LogTime;
+use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo};
 
 use super::{
+    Ui, actions,
     page::{Seen, page},
-    words::{foreign, number, since, span},
+    words::{counted, foreign, number, since, span},
 };
+use crate::redundancy::{self, Outlook, Redundancy, ReplicaState, known_lag, never_answered};
 
-pub(super) fn replicas(seen: &Seen) -> Markup {
+/// Lists the replicas as `navarch status` does: a follower asks the leader, and falls back to what
+/// it knows itself.
+pub(super) async fn list(ui: &Ui, seen: &Seen) -> ListReplicasResponse {
+    let path = "/navarch.ReplicaService/ListReplicas";
+    let listed = actions::call(ui, &seen.principal, (path, ""), &ListReplicasRequest {}).await;
+    listed.map_or_else(|_| ui.api.replica_list(), redundancy::with_states)
+}
+
+/// Returns a clause such as `r1 leads three replicas`.
+pub(super) fn leadership(group: &ListReplicasResponse) -> String {
+    match group.replicas.iter().find(|replica| replica.id == group.leader_id) {
+        Some(leader) => {
+            let replicas = counted(group.replicas.len(), "replica", "replicas");
+            format!("{} leads {}", leader.name, replicas.to_lowercase())
+        }
+        None => "no leader is known".to_owned(),
+    }
+}
+
+/// Returns the sentence that says how many replicas may fail.
+pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
+    let redundancy = Redundancy::of(group);
+    let class = if redundancy.is_critical() { "bad" } else { "warn" };
+    let class = (!redundancy.is_complete()).then_some(class);
+    html! { span class=[class] { "Redundancy: " (foreign(&redundancy.to_string())) "." } }
+}
+
+fn title(redundancy: Redundancy<'_>) -> &'static str {
+    match redundancy.outlook() {
+        _ if redundancy.is_complete() => "The group works",
+        Outlook::Tolerates(0) => "The group has no redundancy left",
+        Outlook::Tolerates(_) => "The group has reduced redundancy",
+        Outlook::NoMajority => "A majority of the voters is unreachable",
+        Outlook::NoLeader => "No leader is known",
+        Outlook::Unknown => "The state of the group is unknown",
+    }
+}
+
+pub(super) fn replicas(seen: &Seen, group: &ListReplicasResponse) -> Markup {
     let status = seen.api.replica().status();
     let backup = seen.fleet.last_backup().map(|backup| LogTime::from_ms(backup.taken_ms));
-    let title = if status.leader.is_some() { "The group works" } else { "Nobody leads the group" };
+    let title = title(Redundancy::of(group));
+    let reporter = group.replicas.iter().find(|replica| replica.id == group.answered_by);
     let main = html! {
         div class="head" id="head" data-live {
-            div { h1 { (title) } p { (foreign(&seen.group())) ". " (spare(&status.replicas)) } }
+            div {
+                h1 { (title) }
+                p { @if group.leader_id != 0 { (foreign(&leadership(group))) ". " } (redundancy_line(group)) }
+            }
             dl class="figures" {
                 div { dt { "Term" } dd { b { (number(status.term)) } } }
                 div { dt { "Log index" } dd { b { (number(status.applied)) } } }
@@ -24,59 +68,55 @@ pub(super) fn replicas(seen: &Seen) -> Markup {
             }
         }
         section class="card" id="replicas" data-live {
-            header { h2 { "Replicas" } span { "as " (status.name) " sees them" } }
+            header { h2 { "Replicas" } span { "as " (reporter.map_or(&status.name, |one| &one.name)) " sees them" } }
             table {
                 thead { tr {
-                    th scope="col" { "Replica" } th scope="col" { "Role" } th scope="col" { "Entries behind" }
-                    th scope="col" { "Last contact" } th scope="col" { "Version" } th scope="col" { "Free disk" }
-                    th scope="col" { "Certificate ends" }
+                    @for name in ["Replica", "Role", "State", "Entries behind", "Last contact", "Version", "Free disk", "Certificate expires"] {
+                        th scope="col" { (name) }
+                    }
                 } }
-                tbody { @for one in &status.replicas { (row(seen, one, Some(one.id) == status.local)) } }
+                tbody { @for one in &group.replicas { (row(seen, one, group)) } }
             }
-            p class="more soft" { "How far a replica is behind, the leader knows: open this page there." }
         }
         (weaknesses(seen))
     };
     page(seen, (title, "/ui/replicas"), &main)
 }
 
-fn row(seen: &Seen, one: &ReplicaStatus, is_this: bool) -> Markup {
-    let not_told = html! { span class="faint" { "not told" } };
-    let role = match (one.role, one.voter) {
-        (Role::Leader, _) => html! { b { "leads" } },
-        (_, true) => html! { "follows" },
-        (_, false) => html! { "learns, has no vote" },
+fn row(seen: &Seen, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {
+    let unknown = html! { span class="faint" { "unknown" } };
+    let state = ReplicaState::of(one);
+    let class = match state {
+        ReplicaState::Live => "plain",
+        ReplicaState::Behind => "warn",
+        ReplicaState::Unreachable => "bad",
+        ReplicaState::Unknown => "faint",
     };
-    let vitals = one.vitals.unwrap_or_default();
-    let ends = u64::try_from(vitals.certificate_ends).unwrap_or(0);
+    let contact = one.last_contact_ms.map(std::time::Duration::from_millis);
+    let ends = u64::try_from(one.certificate_ends).unwrap_or(0);
     html! {
-        tr {
+        tr class=[(state == ReplicaState::Unreachable).then_some("hot")] {
             td class="full" { b { (foreign(&one.name)) } " " span class="faint" { (foreign(&one.public_address)) } }
-            td data-l="Role" { (role) }
-            td data-l="Behind" { @match one.lag { Some(lag) => (number(lag)), None => (not_told) } }
+            td data-l="Role" { @if one.id == group.leader_id { b { (one.role) } } @else { (one.role) } }
+            td data-l="State" { span class=(class) { (state.as_str()) } }
+            td data-l="Behind" { @match known_lag(one) { Some(lag) => (number(lag)), None => (unknown) } }
             td class="half" data-l="Last contact" {
-                @if is_this { "answers you" } @else if let Some(ago) = one.last_contact { (span(ago)) " ago" } @else { (not_told) }
+                @if one.id == group.answered_by { "now" }
+                @else if let Some(ago) = contact { @if never_answered(one) { "over " } (span(ago)) " ago" }
+                @else { (unknown) }
             }
-            td data-l="Version" { @match &one.build { Some(build) => (build.version), None => (not_told) } }
-            td data-l="Free disk" { @match vitals.disk_size_bytes {
-                0 => (not_told),
-                size => { (vitals.disk_free_bytes >> 30) " GiB " span class="unit" { "of " (size >> 30) } },
+            td data-l="Version" { @if one.version.is_empty() { (unknown) } @else { (one.version) } }
+            td data-l="Free disk" { @match one.disk_size_bytes {
+                0 => (unknown),
+                size => { (one.disk_free_bytes >> 30) " GiB " span class="unit" { "of " (size >> 30) } },
             } }
-            td data-l="Certificate ends" { @match ends {
-                0 => span class="faint" { "has none" },
+            td data-l="Certificate expires" { @match (ends, one.disk_size_bytes) {
+                // A replica reports its disk and its certificate together.
+                (0, 0) => (unknown),
+                (0, _) => span class="faint" { "has none" },
                 _ => { "in " (since(seen.now, LogTime::from_ms(ends.saturating_mul(1_000)))) },
             } }
         }
-    }
-}
-
-/// How many more replicas may fail.
-fn spare(replicas: &[ReplicaStatus]) -> String {
-    let voters = replicas.iter().filter(|one| one.voter).count();
-    match voters.saturating_sub(1) / 2 {
-        0 => "None of them may fail.".to_owned(),
-        1 => "One of them may fail, and the group goes on.".to_owned(),
-        more => format!("{more} of them may fail, and the group goes on."),
     }
 }
 

@@ -14,6 +14,7 @@ use super::{
     Ui,
     fleet::{Look, fleet},
     page::Seen,
+    replicas,
 };
 use crate::api::{frame::APPLIED_INDEX, principal::Principal};
 
@@ -56,9 +57,10 @@ impl SharedPages {
         if let Some(made) = self.find(&seen, path, shown) {
             return Ok(made);
         }
+        let group = replicas::list(ui, &seen).await;
         let begun = ui.api.clock().now();
         let (index, principal) = (seen.index, seen.principal.clone());
-        let make = move || Bytes::from(fleet(&seen, &look).into_string());
+        let make = move || Bytes::from(fleet(&seen, &look, &group).into_string());
         let text = ui.dispatcher.aside(make).await?;
         let now = ui.api.clock().now();
         let until = now + LASTS.max(now.since(begun) * TIMES);

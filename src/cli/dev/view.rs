@@ -6,7 +6,7 @@ use std::{
 use super::child::Notice;
 use crate::cli::{
     output::Screen,
-    overview::{Overview, counts},
+    overview::{Overview, counts, redundancy_line},
 };
 
 /// Lines of news under a live screen.
@@ -29,6 +29,7 @@ pub(super) struct View {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Glance {
     leader: Option<String>,
+    redundancy: String,
     nodes: String,
     pools: BTreeMap<String, String>,
     breakers: Vec<String>,
@@ -101,6 +102,7 @@ impl Glance {
             leader: overview
                 .leader()
                 .map(|leader| format!("{} (term {})", leader.name, leader.term)),
+            redundancy: redundancy_line(&overview.group).text().to_owned(),
             nodes: counts(&overview.fleet.nodes_by_status, "NODE_STATUS"),
             pools: overview.fleet.pools.iter().map(pool).collect(),
             breakers: overview.fleet.breakers.clone(),
@@ -112,6 +114,9 @@ impl Glance {
         if self.leader != before.leader {
             let leader = self.leader.as_deref().unwrap_or("none");
             lines.push(format!("leader: {leader}"));
+        }
+        if self.redundancy != before.redundancy {
+            lines.push(format!("redundancy: {}", self.redundancy));
         }
         for (name, line) in &self.pools {
             if before.pools.get(name) != Some(line) {
@@ -162,6 +167,7 @@ mod tests {
             name: format!("r{id}"),
             term: 3,
             voter: true,
+            state: "live".to_owned(),
             ..Default::default()
         };
         Overview {
@@ -177,8 +183,9 @@ mod tests {
                 ..Default::default()
             },
             group: api::ListReplicasResponse {
-                replicas: vec![replica(1), replica(2)],
+                replicas: vec![replica(1), replica(2), replica(3)],
                 leader_id,
+                answered_by: leader_id,
                 ..Default::default()
             },
         }
@@ -190,7 +197,7 @@ mod tests {
         let mut view = View::new(String::new(), Screen::default());
         assert_eq!(
             view.looked(&overview(1, 0), 0),
-            "leader: r1 (term 3)\npool training: 0 of 16 running, 0 healthy\nnodes: 0\n"
+            "leader: r1 (term 3)\nredundancy: one replica may fail\npool training: 0 of 16 running, 0 healthy\nnodes: 0\n"
         );
         assert_eq!(view.looked(&overview(1, 0), 0), "");
         assert_eq!(view.unanswered(), "no leader answers\n");
@@ -198,6 +205,10 @@ mod tests {
         assert_eq!(view.looked(&overview(2, 0), 0), "leader: r2 (term 3)\n");
         let grown = view.looked(&overview(2, 16), 0);
         assert_eq!(grown, "pool training: 16 of 16 running, 16 healthy\nnodes: 16 (16 active)\n");
+        let mut reduced = overview(2, 16);
+        reduced.group.replicas[0].state = "unreachable".to_owned();
+        let expected = "redundancy: r1 is unreachable; no further replica may fail\n";
+        assert_eq!(view.looked(&reduced, 0), expected);
     }
 
     /// Without it a person at a terminal would not see that a replica was killed.

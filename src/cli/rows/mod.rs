@@ -14,7 +14,6 @@ mod replica;
 mod token;
 
 pub(super) use cost::dollars;
-pub(super) use replica::{HEARD_WITHIN_MS, is_silent};
 
 /// Labels as `k=v,k=v`, ordered by name.
 fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {

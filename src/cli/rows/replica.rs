@@ -1,9 +1,9 @@
 use navarch_proto::api::ReplicaInfo;
 
-use crate::cli::output::{Cell, Column, Record, Tone, age};
-
-/// A replica that the leader has not heard from for longer does not count as there.
-pub(crate) const HEARD_WITHIN_MS: u64 = 2_000;
+use crate::{
+    cli::output::{Cell, Column, Record, Tone, age},
+    redundancy::{ReplicaState, has_progress, known_lag, never_answered},
+};
 
 impl Record for ReplicaInfo {
     const MESSAGE: &'static str = "navarch.ReplicaInfo";
@@ -27,6 +27,8 @@ impl Record for ReplicaInfo {
     }
 
     fn cells(&self, _now_ms: u64) -> Vec<Cell> {
+        let if_known =
+            |value: Option<u64>| value.map(|value| value.to_string()).unwrap_or_default();
         vec![
             self.id.to_string().into(),
             self.name.as_str().into(),
@@ -35,27 +37,25 @@ impl Record for ReplicaInfo {
             role(self),
             if self.voter { "yes" } else { "no" }.into(),
             self.term.to_string().into(),
-            self.applied_index.to_string().into(),
-            self.lag.to_string().into(),
-            last_contact(self.last_contact_ms).into(),
+            if_known(has_progress(self).then_some(self.applied_index)).into(),
+            if_known(known_lag(self)).into(),
+            last_contact(self).into(),
             self.version.as_str().into(),
             free_disk(self).into(),
         ]
     }
 }
 
-/// The newest list of the group says what a replica is to do, not that it runs.
+/// The role comes from the membership, which does not say whether the replica runs.
 fn role(replica: &ReplicaInfo) -> Cell {
-    if is_silent(replica) {
-        return Cell::toned(format!("{} (unreachable)", replica.role), Tone::Bad);
-    }
-    let tone = if replica.role == "leader" { Tone::Good } else { Tone::Plain };
-    Cell::toned(replica.role.as_str(), tone)
-}
-
-/// Whether the leader has not heard from a replica for longer than it should take.
-pub(crate) fn is_silent(replica: &ReplicaInfo) -> bool {
-    replica.last_contact_ms.is_some_and(|ms| ms > HEARD_WITHIN_MS)
+    let (note, tone) = match ReplicaState::of(replica) {
+        ReplicaState::Live if replica.role == "leader" => ("", Tone::Good),
+        ReplicaState::Live => ("", Tone::Plain),
+        ReplicaState::Behind => (" (behind)", Tone::Doubtful),
+        ReplicaState::Unreachable => (" (unreachable)", Tone::Bad),
+        ReplicaState::Unknown => (" (state unknown)", Tone::Doubtful),
+    };
+    Cell::toned(format!("{}{note}", replica.role), tone)
 }
 
 fn free_disk(replica: &ReplicaInfo) -> String {
@@ -64,10 +64,8 @@ fn free_disk(replica: &ReplicaInfo) -> String {
 }
 
 /// Contacts are a heartbeat apart, so that milliseconds say more than an age.
-fn last_contact(ms: Option<u64>) -> String {
-    match ms {
-        None => String::new(),
-        Some(ms) if ms < 10_000 => format!("{ms}ms"),
-        Some(ms) => age::humanise(ms),
-    }
+fn last_contact(replica: &ReplicaInfo) -> String {
+    let Some(ms) = replica.last_contact_ms else { return String::new() };
+    let bound = if never_answered(replica) { "over " } else { "" };
+    if ms < 10_000 { format!("{bound}{ms}ms") } else { format!("{bound}{}", age::humanise(ms)) }
 }

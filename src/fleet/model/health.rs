@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_proto::{
-    api::{DecidingEvent, HealthStatus},
+    api::{DecidingEvent, HealthEventType, HealthStatus},
     fleet,
     timestamp::to_unix_ms,
 };
@@ -47,6 +47,25 @@ pub struct HealthFinding {
     pub event: Option<Arc<DecidingEvent>>,
     /// When it first did.
     pub at: LogTime,
+}
+
+impl HealthFinding {
+    /// Describes the verdict for an operator.
+    pub fn description(&self) -> String {
+        describe(&self.rule, &self.reason, self.event.as_deref())
+    }
+}
+
+/// The reason alone may not identify a fault: a check's reason lacks its name, and an event's
+/// message need not contain its XID.
+fn describe(rule: &str, reason: &str, event: Option<&DecidingEvent>) -> String {
+    let xid = event.filter(|event| event.event_type() == HealthEventType::Xid && event.code > 0);
+    match xid.map(|event| format!("XID {}", event.code)) {
+        Some(xid) if !reason.contains(&xid) => format!("{xid}, {reason}"),
+        None if reason.is_empty() => rule.to_owned(),
+        None if event.is_none() && !rule.is_empty() => format!("{rule}: {reason}"),
+        Some(_) | None => reason.to_owned(),
+    }
 }
 
 /// A judged health report.
@@ -133,6 +152,17 @@ impl Health {
     pub fn standing_rules(&self) -> impl Iterator<Item = &Arc<str>> {
         let first = self.latched.then_some(&self.rule);
         first.into_iter().chain(self.also.iter().map(|finding| &finding.rule))
+    }
+
+    /// Describes the deciding verdict for an operator.
+    pub fn description(&self) -> String {
+        describe(&self.rule, &self.reason, self.event.as_deref())
+    }
+
+    /// Describes each active unhealthy verdict, in the order of [`Self::standing_rules`].
+    pub(crate) fn active_descriptions(&self) -> Vec<String> {
+        let first = self.latched.then(|| self.description());
+        first.into_iter().chain(self.also.iter().map(HealthFinding::description)).collect()
     }
 
     /// Whether an unhealthy verdict stands by that rule or check.

@@ -1,0 +1,92 @@
+//! The active faults of a node, and the page that asks for confirmation before it is uncordoned.
+
+use maud::{Markup, html};
+use navarch_fleet::{Liveness, LogTime, Node};
+use navarch_proto::api::HealthStatus;
+
+use super::{
+    form::action_form,
+    page::{Seen, bare},
+    words::{foreign, node_url},
+};
+
+struct Fault {
+    kind: &'static str,
+    rule: String,
+    since: Option<LogTime>,
+    reason: String,
+}
+
+/// Everything that is wrong with a node.
+pub(super) struct Faults(Vec<Fault>);
+
+impl Faults {
+    pub(super) fn of(node: &Node) -> Self {
+        let fault = |kind, rule: &str, since, reason: &str| Fault {
+            kind,
+            rule: rule.to_owned(),
+            since,
+            reason: reason.to_owned(),
+        };
+        let health = &node.health;
+        let mut faults = Vec::new();
+        if health.latched {
+            faults.push(fault("Unhealthy", &health.rule, health.latched_at, &health.description()));
+            let others = health.also.iter();
+            faults.extend(
+                others.map(|one| fault("Unhealthy", &one.rule, Some(one.at), &one.description())),
+            );
+        } else if health.verdict == HealthStatus::Degraded {
+            faults.push(fault("Degraded", &health.rule, None, &health.description()));
+        }
+        if let Liveness::Lost(loss) = &node.liveness {
+            faults.push(fault("Lost", "", Some(loss.at), &loss.reason));
+        }
+        Self(faults)
+    }
+
+    /// Whether `confirmed`, the value of the confirmation's checkbox, covers all faults.
+    pub(super) fn are_confirmed_by(&self, confirmed: &str) -> bool {
+        self.0.iter().all(|fault| confirmed.split('.').any(|id| id == fault.id()))
+    }
+
+    fn ids(&self) -> String {
+        self.0.iter().map(Fault::id).collect::<Vec<_>>().join(".")
+    }
+}
+
+impl Fault {
+    /// Identifies one occurrence of a fault. The reason is left out, because that of a degraded
+    /// node can contain a measurement that changes with each report.
+    fn id(&self) -> String {
+        let since_ms = self.since.map_or(0, LogTime::as_ms);
+        let text = format!("{} {since_ms} {}", self.kind, self.rule);
+        blake3::hash(text.as_bytes()).to_hex().chars().take(16).collect()
+    }
+}
+
+/// Returns the page that names the faults. It has no live parts, so that it does not change while
+/// the operator reads it.
+pub(super) fn confirmation(seen: &Seen, node: &Node, reason: &str) -> Markup {
+    let (id, faults) = (node.id.as_str(), Faults::of(node));
+    let fields = html! {
+        h1 { (foreign(id)) " has an active fault" }
+        ul class="faults" {
+            @for fault in &faults.0 { li { b class="bad" { (fault.kind) ": " } (foreign(&fault.reason)) } }
+        }
+        p {
+            "Nothing has been changed yet. Uncordoning repairs nothing, and lets jobs be scheduled on this node."
+            @if node.health.latched { " It also clears the unhealthy verdict, which returns only if the fault is reported again." }
+        }
+        label { "Reason" input name="reason" required maxlength="500" autocomplete="off" value=(reason); }
+        label class="check" { input type="checkbox" name="confirmed" value=(faults.ids()) required; " Return it to service despite this" }
+        div class="choice" {
+            button name="do" value="uncordon" { "Uncordon anyway" }
+            a href=(node_url(id)) { "Cancel" }
+        }
+    };
+    let main = html! {
+        section class="card enter" { (action_form(seen, ("confirm", &node_url(id)), &fields)) }
+    };
+    bare("Confirm the uncordon", &main)
+}

@@ -1,0 +1,138 @@
+use navarch::client::{
+    CallOptions, Client,
+    rpc::{GetNode, RegisterNode, ReportHealth},
+};
+use navarch_chaos::proc::Group;
+use navarch_proto::api;
+
+use crate::{LIMIT, Turn, browser::browser, command_line::run, group, workloads::report};
+
+const NODE: &str = "/ui/node?id=n";
+
+/// Returns the body of a page.
+pub(crate) async fn get(address: &str, path: &str) -> String {
+    let response = browser().get(format!("http://{address}{path}")).send().await.unwrap();
+    response.text().await.unwrap()
+}
+
+/// Sends the node's form, follows the redirect, and returns the status and the page.
+async fn post(address: &str, fields: &str) -> (u16, String) {
+    let request = browser()
+        .post(format!("http://{address}{NODE}"))
+        .header("origin", format!("http://{address}"))
+        .header("content-type", "application/x-www-form-urlencoded");
+    let response = request.body(format!("reason=ticket+4417&{fields}")).send().await.unwrap();
+    (response.status().as_u16(), response.text().await.unwrap())
+}
+
+/// Returns the fields that the confirmation page sends once its checkbox is checked.
+fn confirmed(page: &str) -> String {
+    let value = page.split(r#"name="confirmed" value=""#).nth(1).unwrap().split('"').next();
+    format!("do=uncordon&confirmed={}", value.unwrap())
+}
+
+async fn report_xid(client: &Client, code: u32) {
+    let event = api::HealthEvent {
+        event_type: api::HealthEventType::Xid.into(),
+        metrics: [("xid_code".to_owned(), code.to_string())].into(),
+        ..Default::default()
+    };
+    let request = api::ReportHealthRequest {
+        node_id: "n".to_owned(),
+        events: vec![event],
+        ..Default::default()
+    };
+    client.call::<ReportHealth>(request, &CallOptions::default()).await.unwrap();
+}
+
+async fn status(client: &Client) -> api::NodeStatus {
+    let request = api::GetNodeRequest { node_id: "n".to_owned() };
+    let answer = client.call::<GetNode>(request, &CallOptions::default()).await.unwrap();
+    answer.message.node.unwrap().status()
+}
+
+/// Starts a group with the node `n`, and returns it with a client and a follower's address.
+async fn start(turn: &Turn) -> (Group, Client, String) {
+    let group = Group::start(&turn.host, group()).await.unwrap();
+    let client = group.client().unwrap();
+    let register = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+    client.call::<RegisterNode>(register, &CallOptions::default()).await.unwrap();
+    let follower = group.address((group.leader(LIMIT).await.unwrap() + 1) % 3).to_owned();
+    (group, client, follower)
+}
+
+#[tokio::test]
+async fn form_without_an_action_changes_nothing() {
+    let turn = Turn::take().await;
+    let (_group, client, follower) = start(&turn).await;
+    let (code, page) = post(&follower, "do=cordon").await;
+    assert!(code == 200 && page.contains(">cordoned</span>"), "{code}: {page}");
+    for fields in ["", "do=", "sure=yes&confirmed=yes"] {
+        let (code, page) = post(&follower, fields).await;
+        assert!(code == 400 && page.contains("names no action"), "{fields}: {code}: {page}");
+        assert_eq!(status(&client).await, api::NodeStatus::Cordoned);
+    }
+    // The first button of a form is the one that Enter clicks.
+    let forms: Vec<_> = page.split("<form class=\"stack\"").skip(1).collect();
+    assert_eq!(forms.len(), 2, "{page}");
+    for form in forms {
+        let default = form.split("<button").nth(1).unwrap().split('>').next().unwrap();
+        assert!(default.contains(r#"formmethod="dialog""#), "{default}");
+    }
+    let (code, page) = post(&follower, "do=uncordon").await;
+    assert!(code == 200 && page.contains("It takes work."), "{code}: {page}");
+    assert!(!page.contains("was cleared"), "{page}");
+}
+
+#[tokio::test]
+async fn uncordon_needs_a_confirmation_of_every_active_fault() {
+    let turn = Turn::take().await;
+    let (_group, client, follower) = start(&turn).await;
+    // The fault appears after the page with the button was drawn.
+    assert_eq!(post(&follower, "do=cordon").await.0, 200);
+    report_xid(&client, 79).await;
+    let (code, first) = post(&follower, "do=uncordon").await;
+    assert!(code == 409 && first.contains("XID 79"), "{code}: {first}");
+    assert_eq!(post(&follower, "do=uncordon&sure=yes&confirmed=yes").await.0, 409);
+
+    // A second fault appears while the confirmation is shown.
+    report(&client, "n", api::HealthStatus::Unhealthy).await;
+    let (code, second) = post(&follower, &confirmed(&first)).await;
+    assert!(code == 409 && second.contains("XID 79") && second.contains("as it is"), "{second}");
+    assert_ne!(status(&client).await, api::NodeStatus::Active);
+
+    let (code, page) = post(&follower, &confirmed(&second)).await;
+    assert!(code == 200 && page.contains("<bdi>fatal-xid</bdi>) was cleared by"), "{code}: {page}");
+    assert_eq!(status(&client).await, api::NodeStatus::Active);
+
+    // The same fault occurs again, and the earlier confirmation does not cover it.
+    report_xid(&client, 79).await;
+    assert_eq!(post(&follower, &confirmed(&second)).await.0, 409);
+}
+
+#[tokio::test]
+async fn degraded_node_needs_a_confirmation_and_keeps_its_reason() {
+    let turn = Turn::take().await;
+    let (_group, client, follower) = start(&turn).await;
+    assert_eq!(post(&follower, "do=cordon").await.0, 200);
+    report(&client, "n", api::HealthStatus::Degraded).await;
+    let (code, page) = post(&follower, "do=uncordon").await;
+    assert!(code == 409 && page.contains("Degraded: "), "{code}: {page}");
+    let (_, page) = post(&follower, &confirmed(&page)).await;
+    let why = page.split(r#"<p class="why">"#).nth(1).unwrap().split("</p>").next().unwrap();
+    assert!(why.contains("as it is") && !why.contains("ticket"), "{why}");
+}
+
+#[tokio::test]
+async fn cli_uncordon_names_the_fault_of_a_draining_node_without_a_prompt() {
+    let turn = Turn::take().await;
+    let (_group, client, follower) = start(&turn).await;
+    for command in ["uncordon n", "uncordon n -o name"] {
+        report_xid(&client, 79).await;
+        assert_eq!(post(&follower, "do=drain").await.0, 200);
+        report(&client, "n", api::HealthStatus::Healthy).await;
+        let (code, text) = run(&follower, command);
+        assert!(code == 0 && text.contains("verdict is cleared: XID 79, rule fatal-xid"), "{text}");
+        assert_eq!(status(&client).await, api::NodeStatus::Active);
+    }
+}
