@@ -14,7 +14,7 @@
 //! | [`NoticeSource`] (`notices`) | asks the cloud whether it takes the machine away |
 //! | `commands`, `memory`, `diagnostic`, `diagnostic_socket` | takes node commands, each carried out once |
 //! | `repair` | resets of GPUs and restarts of the machine, to their end |
-//! | `dcgm` | asks DCGM what it finds |
+//! | `dcgm/` | polls DCGM's health watches |
 //! | `machine_id` | what the cloud calls this machine |
 //! | `state_dir` | where executed commands and health events outlive the process |
 //! | `shared` | what the loops tell each other |
@@ -53,9 +53,11 @@ mod state_dir;
 mod system;
 
 pub use config::{AgentConfig, client_options};
+pub(crate) use dcgm::upgrade_dcgm_event;
 pub use diagnostic::{BadDiagnostic, Diagnostic};
 pub use error::AgentError;
 pub use machine_id::machine_id;
 pub use node_agent::Agent;
 pub use notices::NoticeSource;
 pub use outbox::OutboxBounds;
+pub(crate) use outbox::REPEAT_OF;

@@ -88,6 +88,7 @@ pub(super) async fn make(
     {
         outcome = Outcome { succeeded: false, error: why, ..outcome };
     }
+    shared.repaired.notify_one();
     outcome
 }
 

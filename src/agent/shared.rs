@@ -50,6 +50,8 @@ pub(super) struct Shared {
     settings: Mutex<Settings>,
     /// Nothing can be said of the GPUs: they are being reset.
     pub(super) resets_gpus: AtomicBool,
+    /// Notified when a repair has ended, whether or not it succeeded.
+    pub(super) repaired: Notify,
     /// Why the loops end, if nobody wanted them to.
     failure: Mutex<Option<AgentError>>,
 }
@@ -122,6 +124,7 @@ impl Shared {
             doubts: Notify::new(),
             settings: Mutex::new(settings),
             resets_gpus: AtomicBool::new(false),
+            repaired: Notify::new(),
             failure: Mutex::new(None),
         }
     }

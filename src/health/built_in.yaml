@@ -11,6 +11,11 @@ rules:
     condition: has(event.metrics.notice)
     result: unhealthy
 
+  - name: driver-wants-reboot
+    description: The driver requests a reboot. As a rule of its own, it also takes effect after an XID that needs only a reset.
+    condition: event.xid.action == "reboot" && event.metrics.xid_code == 154
+    result: unhealthy
+
   - name: fatal-xid
     description: The GPU does not work again without a repair.
     condition: event.event_type == "xid" && event.xid.action in ["reset-gpu", "reboot", "replace"]
@@ -28,7 +33,7 @@ rules:
     result: unhealthy
 
   - name: dcgm-failure
-    description: DCGM has found that a GPU does not work.
+    description: DCGM reports a recognized hardware failure. XIDs that DCGM reports are XID events instead.
     condition: has(event.metrics.dcgm_health) && event.metrics.dcgm_health == "failure"
     result: unhealthy
 
@@ -92,6 +97,11 @@ rules:
   - name: power
     description: Trouble with power.
     condition: event.event_type == "power" || event.system == "DCGM_HEALTH_WATCH_POWER"
+    result: degraded
+
+  - name: dcgm-warning
+    description: DCGM reports a warning, or a failure that is not recognized.
+    condition: has(event.metrics.dcgm_health)
     result: degraded
 
   - name: nothing-known

@@ -10,6 +10,7 @@ use super::{
     history::{Answers, History},
     rule::{Rule, Rules},
     verdict::{RuleFailure, ShadowedRule, one_line, severity},
+    xid,
 };
 
 /// What the rules of a policy make of the events of one report.
@@ -17,7 +18,7 @@ use super::{
 pub(super) struct Evaluation {
     /// The worst so far.
     pub(super) worst: Option<Decider>,
-    /// Other rules by which events are unhealthy, each with the first of them.
+    /// Other rules by which events are unhealthy, each with the first event that requires its largest repair.
     pub(super) also: Vec<Decider>,
     /// By rule, in the order in which rules first failed.
     pub(super) failures: Vec<RuleFailure>,
@@ -34,17 +35,21 @@ impl Evaluation {
         (history, present): (&History<'_>, RememberedEvent),
     ) {
         let (status, rule) = self.first_match(rules, event, (history, present));
+        let decider = || Decider::of_event(event, (rule, status), &rules.xid_actions);
         if self.worst.as_ref().is_none_or(|worst| severity(status) > severity(worst.status)) {
-            self.worst = Some(Decider::of_event(event, (rule, status), &rules.xid_actions));
-        } else if status == HealthStatus::Unhealthy && !self.is_known(rule) {
-            self.also.push(Decider::of_event(event, (rule, status), &rules.xid_actions));
+            self.worst = Some(decider());
+        } else if status == HealthStatus::Unhealthy {
+            let mut found = self.worst.iter_mut().chain(&mut self.also);
+            if let Some(known) = found.find(|one| Some(one.name.as_str()) == rule) {
+                // A later event of a crash can require more than the first, such as a reboot instead of a reset.
+                let before = known.event.as_ref().and_then(|event| xid::repair_rank(&event.action));
+                if xid::repair_rank(xid::repair(event, &rules.xid_actions)) > before {
+                    *known = decider();
+                }
+            } else if self.also.len() < MAX_FINDINGS {
+                self.also.push(decider());
+            }
         }
-    }
-
-    /// Whether an event was unhealthy by the rule before, or by so many that one more is not told.
-    fn is_known(&self, rule: Option<&str>) -> bool {
-        let mut found = self.worst.iter().chain(&self.also);
-        self.also.len() == MAX_FINDINGS || found.any(|one| Some(one.name.as_str()) == rule)
     }
 
     /// The result of the first rule that matches and is not on trial, and its name.

@@ -12,6 +12,7 @@ use navarch_fleet::{
 use navarch_proto::api::{HealthEvent, HealthEventType};
 
 use super::history_query::{HistoryFunction, HistoryQuery, VARIABLE};
+use crate::agent::REPEAT_OF;
 
 /// What a report is judged after.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,6 +57,19 @@ impl<'a> History<'a> {
             self.fresh.push(seen);
         }
         seen
+    }
+
+    /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. That agent also reports the same XID from the driver,
+    /// and again whenever DCGM's text changes, so the XID counts only if the history does not have it for this GPU.
+    pub(super) fn join_from_dcgm(
+        &mut self,
+        position: usize,
+        event: &HealthEvent,
+    ) -> RememberedEvent {
+        let xid = (code(event), event.gpu_index);
+        let mut xids = self.of_kind(HealthEventType::Xid).iter();
+        let known = xids.rfind(|one| one.code != 0 && (one.code, one.gpu_index) == xid).copied();
+        known.unwrap_or_else(|| self.join(position, event))
     }
 
     /// What the history of the node gains by the report: as much as it can hold.
@@ -174,8 +188,10 @@ fn identity(event: &HealthEvent, (request_id, position): (&str, usize)) -> u64 {
         hasher.update(&(bytes.len() as u64).to_le_bytes());
         hasher.update(bytes);
     };
-    if !event.event_id.is_empty() {
-        part(event.event_id.as_bytes());
+    // A further report of a fault has the identity of the first.
+    let id = event.metrics.get(REPEAT_OF).unwrap_or(&event.event_id);
+    if !id.is_empty() {
+        part(id.as_bytes());
         return first_bytes(&hasher);
     }
     match event.timestamp {

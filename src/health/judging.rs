@@ -1,6 +1,6 @@
 use navarch_fleet::limits::MAX_FINDINGS;
 use navarch_proto::{
-    api::{HealthStatus, ReportHealthRequest},
+    api::{HealthEvent, HealthStatus, ReportHealthRequest},
     fleet::HealthFinding,
 };
 
@@ -12,6 +12,7 @@ use super::{
     rule::Rules,
     verdict::{severity, worse},
 };
+use crate::agent::upgrade_dcgm_event;
 
 /// The judging of one report, event by event, so that whoever judges can let others have their turn in between.
 pub(super) struct Judging<'a> {
@@ -22,6 +23,8 @@ pub(super) struct Judging<'a> {
     evaluation: Evaluation,
     /// The position of the next event.
     next: usize,
+    /// The events that the last one was converted into and that are not judged yet.
+    upgraded: std::vec::IntoIter<HealthEvent>,
 }
 
 impl<'a> Judging<'a> {
@@ -33,21 +36,39 @@ impl<'a> Judging<'a> {
     ) -> Result<Self, JudgeError> {
         bounds::check(report)?;
         let (history, evaluation) = (History::new(past), Evaluation::default());
-        Ok(Self { rules, report, past, history, evaluation, next: 0 })
+        Ok(Self {
+            rules,
+            report,
+            past,
+            history,
+            evaluation,
+            next: 0,
+            upgraded: Vec::new().into_iter(),
+        })
     }
 
     /// Judges the next event, after what came before it; false: there is none.
     pub(super) fn step(&mut self) -> bool {
+        if let Some(event) = self.upgraded.next() {
+            let present = self.history.join_from_dcgm(self.next - 1, &event);
+            self.evaluation.judge(self.rules, &event, (&self.history, present));
+            return true;
+        }
         let Some(event) = self.report.events.get(self.next) else { return false };
-        let present = self.history.join(self.next, event);
-        self.evaluation.judge(self.rules, event, (&self.history, present));
+        match upgrade_dcgm_event(event) {
+            Some(events) => self.upgraded = events.into_iter(),
+            None => {
+                let present = self.history.join(self.next, event);
+                self.evaluation.judge(self.rules, event, (&self.history, present));
+            }
+        }
         self.next += 1;
         true
     }
 
     /// What the check results and the events that were judged come to.
     pub(super) fn verdict(self) -> Verdict {
-        let Self { rules, report, past, history, evaluation, next: _ } = self;
+        let Self { rules, report, past, history, evaluation, next: _, upgraded: _ } = self;
         let check = Decider::of_checks(&report.results);
         let Evaluation { worst: event, also, failures, shadowed } = evaluation;
         let checks = check.as_ref().map_or(HealthStatus::Unknown, |check| check.status);

@@ -50,6 +50,8 @@ mod built_in_test;
 #[cfg(test)]
 mod cost_test;
 #[cfg(test)]
+mod false_alarm_test;
+#[cfg(test)]
 mod history_test;
 #[cfg(test)]
 mod policy_fuzz_test;

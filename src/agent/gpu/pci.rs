@@ -50,6 +50,12 @@ impl GpuMap {
         }
     }
 
+    /// Returns the UUID of the GPU that most recently had this index.
+    pub(in crate::agent) fn uuid_of(&self, index: i32) -> Option<String> {
+        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        known.iter().rfind(|(_, other, _)| *other == index).map(|(_, _, uuid)| uuid.clone())
+    }
+
     /// Index and UUID of the GPU at `address`.
     pub(in crate::agent) fn at(&self, address: PciAddress) -> Option<(i32, String)> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);

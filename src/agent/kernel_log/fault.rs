@@ -1,13 +1,16 @@
 use std::time::Duration;
 
-use super::{line::Line, xid::Xid};
+use super::{
+    burst::{Bursts, ErrorLine, Novelty},
+    line::Line,
+    stamp::Stamp,
+    xid::Xid,
+};
 use crate::agent::gpu::PciAddress;
 
-/// Lines of one XID of one program that come so soon after one another tell of one fault, microseconds.
-const SAME_FAULT_US: u64 = 100_000;
 /// A GPU that is gone is told of in several ways, and by each program that asks for it.
 const SAME_LOSS: Duration = Duration::from_secs(3_600);
-/// Faults that are remembered.
+/// How many losses are remembered.
 const MOST: usize = 64;
 /// The XID of a GPU that is gone.
 const FALLEN: u32 = 79;
@@ -23,6 +26,7 @@ pub(super) enum Fault {
     },
     /// An error of an NVSwitch, which links the GPUs.
     Switch {
+        address: PciAddress,
         code: u32,
         fatal: bool,
         detail: String,
@@ -32,57 +36,67 @@ pub(super) enum Fault {
 /// Tells faults from lines, each once.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
-    told: Vec<Told>,
+    bursts: Bursts,
+    losses: Vec<Loss>,
     /// The GPU of a message that goes on in the next lines.
     begun: Option<PciAddress>,
 }
 
-#[derive(Clone, Debug)]
-struct Told {
+/// A GPU that fell off the bus or did not start.
+#[derive(Clone, Copy, Debug)]
+struct Loss {
     address: PciAddress,
-    /// An XID; none: the driver could not start the GPU.
-    code: Option<u32>,
-    /// The program that it befell, as the driver has it: `pid=1234`.
-    program: String,
-    /// By the line's own clock.
-    at_us: Option<u64>,
+    fell_off: bool,
     read_ms: u64,
 }
 
 impl Faults {
-    /// What a line tells that was not told before.
-    pub(super) fn read(&mut self, line: &Line, now_ms: u64) -> Option<Fault> {
+    /// Returns the fault that a line describes, and whether it is new. `event_id` is the ID of the line's event.
+    pub(super) fn read(
+        &mut self,
+        line: &Line,
+        event_id: &str,
+        now_ms: u64,
+    ) -> Option<(Fault, Novelty)> {
         if !line.from_kernel {
             return None;
         }
-        if let Some(switch) = switch_error(&line.text) {
-            return Some(switch);
-        }
-        if let Some(xid) = Xid::read(&line.text) {
-            let told = Told {
-                address: xid.address,
-                code: Some(xid.code),
-                program: xid.detail.split(',').next().unwrap_or_default().to_owned(),
-                at_us: line.at_us,
-                read_ms: now_ms,
-            };
-            return self.is_news(told, is_same_line_of).then_some(Fault::Xid(xid));
-        }
-        let text = &line.text[line.text.find(DRIVER)? + DRIVER.len()..];
-        let (address, detail) = self.gpu_of(text)?;
-        let (code, fault) = match detail.contains("fallen off the bus") {
-            true => {
-                let detail = "GPU has fallen off the bus.".to_owned();
-                (Some(FALLEN), Fault::Xid(Xid { address, code: FALLEN, detail }))
-            }
-            false if detail.contains("RmInitAdapter failed") => {
-                (None, Fault::NotStarted { address, detail: detail.to_owned() })
-            }
-            false => return None,
+        let numbered = switch_error(&line.text).or_else(|| Xid::read(&line.text).map(Fault::Xid));
+        let is_numbered = numbered.is_some();
+        let fault = numbered.or_else(|| self.loss_of(&line.text))?;
+        let is_known_loss = match &fault {
+            Fault::Xid(xid) if xid.code == FALLEN => self.record_loss(xid.address, true, now_ms),
+            Fault::NotStarted { address, .. } => self.record_loss(*address, false, now_ms),
+            Fault::Xid(_) | Fault::Switch { .. } => false,
         };
-        let (at_us, program) = (line.at_us, String::new());
-        let told = Told { address, code, program, at_us, read_ms: now_ms };
-        self.is_news(told, is_same_loss_as).then_some(fault)
+        let novelty = match &fault {
+            _ if is_known_loss && !is_numbered => Novelty::Duplicate,
+            Fault::NotStarted { .. } => Novelty::New,
+            Fault::Xid(Xid { address, code, detail })
+            | Fault::Switch { address, code, detail, .. } => {
+                let (address, code, stamp) = (*address, *code, Stamp::of(line));
+                self.bursts.add(ErrorLine {
+                    address,
+                    code,
+                    detail,
+                    stamp,
+                    read_ms: now_ms,
+                    event_id,
+                })
+            }
+        };
+        Some((fault, novelty))
+    }
+
+    /// Reads the messages without an XID in which the driver says that it lost a GPU or cannot start it.
+    fn loss_of(&mut self, text: &str) -> Option<Fault> {
+        let (address, detail) = self.gpu_of(text.split_once(DRIVER)?.1)?;
+        if detail.contains("fallen off the bus") {
+            let detail = "GPU has fallen off the bus.".to_owned();
+            return Some(Fault::Xid(Xid { address, code: FALLEN, detail }));
+        }
+        let failed = detail.contains("RmInitAdapter failed");
+        failed.then(|| Fault::NotStarted { address, detail: detail.to_owned() })
     }
 
     /// The GPU that a message without an XID is about, and what it says of it. A message may be spread over lines:
@@ -104,43 +118,38 @@ impl Faults {
         Some((begun?, text))
     }
 
-    fn is_news(&mut self, fault: Told, repeats: impl Fn(&Told, &Told) -> bool) -> bool {
-        let known = self.told.iter().any(|before| {
-            before.address == fault.address && before.code == fault.code && repeats(before, &fault)
+    /// Records a loss, and returns whether it was already known.
+    fn record_loss(&mut self, address: PciAddress, fell_off: bool, read_ms: u64) -> bool {
+        let known = self.losses.iter().any(|loss| {
+            let age = Duration::from_millis(read_ms.saturating_sub(loss.read_ms));
+            (loss.address, loss.fell_off) == (address, fell_off) && age <= SAME_LOSS
         });
         if !known {
-            if self.told.len() == MOST {
-                self.told.remove(0);
+            if self.losses.len() == MOST {
+                self.losses.remove(0);
             }
-            self.told.push(fault);
+            self.losses.push(Loss { address, fell_off, read_ms });
         }
-        !known
+        known
     }
 }
 
 /// Begins what the driver of the GPUs writes.
 const DRIVER: &str = "NVRM: ";
 
-fn is_same_line_of(before: &Told, now: &Told) -> bool {
-    let between = before.at_us.zip(now.at_us).map(|(before, now)| now.abs_diff(before));
-    before.program == now.program && between.is_some_and(|between| between <= SAME_FAULT_US)
-}
-
-fn is_same_loss_as(before: &Told, now: &Told) -> bool {
-    Duration::from_millis(now.read_ms.saturating_sub(before.read_ms)) <= SAME_LOSS
-}
-
 /// `nvidia-nvswitch1: SXid (PCI:0000:06:00.0): 20034, Fatal, Link 48 ...`. Further lines of an error have no such word after the
 /// number. Source: NVIDIA's Fabric Manager guide, "NVSwitch SXid errors".
 fn switch_error(text: &str) -> Option<Fault> {
     let (_, rest) = text.split_once("nvidia-nvswitch")?.1.split_once(": SXid (")?;
-    let (code, detail) = rest.split_once("): ")?.1.split_once(", ")?;
+    let (address, rest) = rest.split_once("): ")?;
+    let (code, detail) = rest.split_once(", ")?;
     let fatal = match detail.split(',').next()? {
         "Fatal" => true,
         "Non-fatal" => false,
         _ => return None,
     };
-    Some(Fault::Switch { code: code.parse().ok()?, fatal, detail: detail.trim_end().to_owned() })
+    let (address, code) = (address.parse().ok()?, code.parse().ok()?);
+    Some(Fault::Switch { address, code, fatal, detail: detail.trim_end().to_owned() })
 }
 
 #[cfg(test)]
@@ -150,11 +159,11 @@ mod tests {
     /// What each line tells: `address code`, `lost address`, `switch code`, or nothing.
     fn told(lines: &[&str]) -> Vec<String> {
         let mut faults = Faults::default();
-        let say = |line: &&str| match faults.read(&Line::read(line), 1_000) {
-            Some(Fault::Xid(xid)) => format!("XID {}", xid.code),
-            Some(Fault::NotStarted { .. }) => "not started".to_owned(),
-            Some(Fault::Switch { code, fatal, .. }) => format!("SXid {code} {fatal}"),
-            None => String::new(),
+        let say = |line: &&str| match faults.read(&Line::read(line), "id", 1_000) {
+            None | Some((_, Novelty::Duplicate)) => String::new(),
+            Some((Fault::Xid(xid), _)) => format!("XID {}", xid.code),
+            Some((Fault::NotStarted { .. }, _)) => "not started".to_owned(),
+            Some((Fault::Switch { code, fatal, .. }, _)) => format!("SXid {code} {fatal}"),
         };
         lines.iter().map(say).collect()
     }
@@ -180,25 +189,6 @@ mod tests {
         let expected =
             ["", "", "XID 79", "", "XID 79", "XID 79", "", "not started", "", "", "", "", ""];
         assert_eq!(told(&lines), expected);
-    }
-
-    /// Without it a fault that the driver describes on two lines would count as two.
-    #[test]
-    fn lines_of_one_fault_are_one() {
-        let of = |pid: u32, at_us: u64, code: u32, gpu: &str| {
-            format!("4,1,{at_us},-;NVRM: Xid (PCI:0000:{gpu}:00): {code}, pid={pid}, something")
-        };
-        let line = |at_us, code, gpu| of(9, at_us, code, gpu);
-        let lines = [
-            line(5_000_000, 13, "18"),
-            line(5_000_120, 13, "18"),
-            line(5_000_130, 43, "18"),
-            line(5_000_140, 13, "19"),
-            of(10, 5_000_150, 13, "18"),
-            line(5_200_000, 13, "18"),
-        ];
-        let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        assert_eq!(told(&lines), ["XID 13", "", "XID 43", "XID 13", "XID 13", "XID 13"]);
     }
 
     /// Without it a machine whose GPUs cannot reach one another would stay in service.

@@ -15,6 +15,7 @@ use navarch_proto::{
 };
 
 use super::{
+    burst::Novelty,
     fault::{Fault, Faults},
     line::Line,
     reader::{NewRecords, Reader},
@@ -22,7 +23,7 @@ use super::{
 use crate::agent::{
     AgentError,
     gpu::GpuMap,
-    outbox::{NotAdded, Outbox, Position},
+    outbox::{NotAdded, Outbox, Position, REPEAT_OF},
 };
 
 /// Between two looks at a log in which nothing is new.
@@ -166,9 +167,16 @@ impl Follower {
         let mut events = Vec::new();
         let mut last = None;
         for (position, line) in look.lines {
-            if let Some(event) = self.event(&position, &line) {
+            let (id, now_ms) = (id_of(&position), self.clock.wall_ms());
+            let Some((fault, novelty)) = self.faults.read(&line, &id, now_ms) else { continue };
+            // The position also moves past duplicates, or the next agent would read them as a new fault.
+            last = Some(position);
+            if novelty != Novelty::Duplicate {
+                let mut event = self.event(fault, id, &line);
+                if let Novelty::Update(first) = novelty {
+                    event.metrics.insert(REPEAT_OF.to_owned(), first);
+                }
                 events.push(event);
-                last = Some(position);
             }
         }
         let Some(position) = last else { return Ok(()) };
@@ -176,8 +184,7 @@ impl Follower {
         self.outbox.add_from_log(events, position)
     }
 
-    fn event(&mut self, position: &Position, line: &Line) -> Option<HealthEvent> {
-        let fault = self.faults.read(line, self.clock.wall_ms())?;
+    fn event(&self, fault: Fault, event_id: String, line: &Line) -> HealthEvent {
         let at = |address| self.gpus.at(address).unwrap_or((-1, String::new()));
         let told = match fault {
             Fault::Xid(xid) => {
@@ -202,7 +209,7 @@ impl Follower {
                     ..HealthEvent::default()
                 }
             }
-            Fault::Switch { code, fatal, detail } => HealthEvent {
+            Fault::Switch { code, fatal, detail, .. } => HealthEvent {
                 gpu_index: -1,
                 system: HealthWatchSystem::Nvswitch.into(),
                 event_type: HealthEventType::Nvlink.into(),
@@ -221,7 +228,7 @@ impl Follower {
             known => known,
         };
         let timestamp = Some(from_unix_ms(self.wall_ms(line)));
-        Some(HealthEvent { timestamp, system: system.into(), event_id: id_of(position), ..told })
+        HealthEvent { timestamp, system: system.into(), event_id, ..told }
     }
 
     /// When the line was written. Its own time counts from boot, by a clock that nobody sets right and that is seconds
@@ -333,7 +340,8 @@ mod tests {
         until("the watch", || log.watch() == LogWatch::Watching { lost: 0 }).await;
         // What a program writes is not the driver's word.
         node.write("11,78,12,-;NVRM: Xid (PCI:0000:65:00): 79, pretended\n");
-        node.write(&fallen("65"));
+        // The second line of the burst must not become an event, in this agent or in the next.
+        node.write(&fallen("65").repeat(2));
         until("the XID", || outbox.counts().0 == 1).await;
         let event = outbox.batch(10).unwrap().events.remove(0);
         let seconds = |event: &HealthEvent| event.timestamp.as_ref().unwrap().seconds;

@@ -33,7 +33,7 @@ mod tests {
     use navarch_fuzz::Target;
 
     use super::*;
-    use crate::agent::kernel_log::line::Line;
+    use crate::agent::kernel_log::{fault::Faults, line::Line};
 
     /// Lines as drivers of several versions have written them.
     const RECORDED: &str = include_str!("recorded.txt");
@@ -84,6 +84,7 @@ mod tests {
         }
         target.check(|bytes| {
             let line = Line::read(&String::from_utf8_lossy(bytes));
+            Faults::default().read(&line, "id", 0);
             if let Some(xid) = Xid::read(&line.text) {
                 assert!(line.text.contains(&xid.code.to_string()), "{line:?} {xid:?}");
             }

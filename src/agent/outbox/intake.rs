@@ -16,7 +16,7 @@ use uuid::Builder;
 use super::{
     OutboxBounds,
     file::{Found, QueueFile},
-    pairs::Pairs,
+    occurrences::Occurrences,
     queue::Queue,
     record::Record,
     sighting::Sighting,
@@ -50,7 +50,7 @@ pub(super) struct Intake {
     /// Writing failed: the file is not what it should be until it is written anew.
     broken: bool,
     bounds: OutboxBounds,
-    pairs: Pairs,
+    occurrences: Occurrences,
     clock: Clock,
     /// Kept until the last word is written.
     _claim: Option<Arc<StateDir>>,
@@ -105,7 +105,7 @@ impl Intake {
             file,
             broken: false,
             bounds,
-            pairs: Pairs::default(),
+            occurrences: Occurrences::default(),
             clock,
             _claim: claim,
             #[cfg(test)]
@@ -149,24 +149,23 @@ impl Intake {
     }
 
     fn take_in_now(&mut self, sightings: &[Sighting]) {
-        let (mut position, mut counters) = (None, None);
+        let (mut position, mut counters, mut dcgm) = (None, None, None);
         let (mut events, mut unseen) = (Vec::new(), 0);
         for sighting in sightings {
             position = sighting.position.clone().or(position);
             counters = sighting.counters.clone().or(counters);
+            dcgm = sighting.dcgm.clone().or(dcgm);
             unseen += sighting.dropped;
             for event in &sighting.events {
                 #[cfg(test)]
                 self.trap.iter_mut().for_each(|trap| trap(event));
-                if !self.pairs.is_second(event, sighting.seen, self.clock.wall_ms()) {
-                    events.push(event.clone());
-                }
+                events.extend(self.occurrences.add(event, sighting.seen, self.clock.wall_ms()));
             }
         }
         let mut records: Vec<_> = events.iter().cloned().map(Record::of).collect();
-        if position.is_some() || counters.is_some() {
+        if position.is_some() || counters.is_some() || dcgm.is_some() {
             let (position, counters) = (position.clone(), counters.clone());
-            records.push(Record { position, counters, ..Record::default() });
+            records.push(Record { position, counters, dcgm: dcgm.clone(), ..Record::default() });
         }
         if !records.is_empty() {
             self.append(&records, true);
@@ -174,7 +173,7 @@ impl Intake {
         let dropped = {
             let mut queue = self.waiting.lock();
             let before = queue.dropped();
-            queue.has_read(position, counters);
+            queue.has_read(position, counters, dcgm);
             queue.add(events);
             let dropped = queue.dropped() - before;
             queue.count_dropped(unseen);

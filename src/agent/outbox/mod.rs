@@ -9,13 +9,13 @@
 //! | [`Sighting`], [`NotAdded`] (`sighting`) | what was seen together, and why it may not be added |
 //! | `queue` | the events that wait, and the batch that is being reported |
 //! | `intake` | from a sighting to the disk and the queue |
-//! | `pairs` | an XID that both the driver and the kernel log tell of is one |
+//! | `occurrences` | merges the reports of one XID from NVML, the kernel log and DCGM |
 //! | `file`, `record` | the file in the state directory |
 
 mod bounds;
 mod file;
 mod intake;
-mod pairs;
+mod occurrences;
 mod queue;
 mod record;
 mod severity;
@@ -34,9 +34,11 @@ use navarch_proto::api::HealthEvent;
 
 pub use self::bounds::OutboxBounds;
 use self::intake::{Intake, Waiting};
+pub(crate) use self::occurrences::REPEAT_OF;
 pub(super) use self::{
+    occurrences::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
     queue::Batch,
-    record::{GpuCounters, KeptCounters, Position},
+    record::{DcgmState, GpuCounters, GpuItem, KeptCounters, Position},
     severity::Severity,
     sighting::{NotAdded, Seen, Sighting},
 };
@@ -165,6 +167,11 @@ impl Outbox {
     /// The memory errors that had been told before the agent started.
     pub(super) fn counters(&self) -> Option<KeptCounters> {
         self.waiting.lock().counters()
+    }
+
+    /// Returns what was last saved from DCGM, possibly by an earlier run of the agent.
+    pub(super) fn dcgm_state(&self) -> Option<DcgmState> {
+        self.waiting.lock().dcgm_state()
     }
 }
 

@@ -5,7 +5,7 @@ use prost::Message as _;
 
 use super::{
     OutboxBounds,
-    record::{KeptCounters, Position, Record, Sealed},
+    record::{DcgmState, KeptCounters, Position, Record, Sealed},
     severity::Severity,
 };
 
@@ -20,6 +20,7 @@ pub(super) struct Queue {
     sealed: Option<Sealed>,
     position: Option<Position>,
     counters: Option<KeptCounters>,
+    dcgm: Option<DcgmState>,
     /// Events that were given up for lack of room, that could not be kept, or that the group refused.
     dropped: u64,
     /// What the file does not know yet.
@@ -50,12 +51,7 @@ impl Queue {
             if let Some(event) = record.event {
                 queue.push(event);
             }
-            if record.position.is_some() {
-                queue.position = record.position;
-            }
-            if record.counters.is_some() {
-                queue.counters = record.counters;
-            }
+            queue.has_read(record.position, record.counters, record.dcgm);
             if let Some(sealed) = record.sealed {
                 queue.sealed = Some(sealed).filter(|sealed| sealed.count > 0);
             }
@@ -72,6 +68,7 @@ impl Queue {
             dropped: self.dropped,
             sealed: self.sealed.clone(),
             counters: self.counters.clone(),
+            dcgm: self.dcgm.clone(),
             ..Record::default()
         };
         let events = self.events.iter().map(|waiting| Record::of(waiting.event.clone()));
@@ -84,10 +81,16 @@ impl Queue {
         self.make_room();
     }
 
-    /// Takes over how far the kernel log and the GPUs' counters have been read, where that is given.
-    pub(super) fn has_read(&mut self, log: Option<Position>, counters: Option<KeptCounters>) {
+    /// Takes over how far the kernel log, the GPUs' counters and DCGM have been read, where that is given.
+    pub(super) fn has_read(
+        &mut self,
+        log: Option<Position>,
+        counters: Option<KeptCounters>,
+        dcgm: Option<DcgmState>,
+    ) {
         self.position = log.or_else(|| self.position.take());
         self.counters = counters.or_else(|| self.counters.take());
+        self.dcgm = dcgm.or_else(|| self.dcgm.take());
     }
 
     /// The oldest events, at most `limit`: the same ones under the same id until they are acknowledged.
@@ -152,6 +155,10 @@ impl Queue {
 
     pub(super) fn counters(&self) -> Option<KeptCounters> {
         self.counters.clone()
+    }
+
+    pub(super) fn dcgm_state(&self) -> Option<DcgmState> {
+        self.dcgm.clone()
     }
 
     /// Adds an event, unless it was seen twice: a crash may come between it and the position behind it.

@@ -21,6 +21,9 @@ pub(super) struct Record {
     /// The memory errors that have been told.
     #[prost(message, optional, tag = "6")]
     pub(super) counters: Option<KeptCounters>,
+    /// What has been learned from DCGM.
+    #[prost(message, optional, tag = "7")]
+    pub(super) dcgm: Option<DcgmState>,
 }
 
 /// The oldest `count` events, reported under one id.
@@ -62,6 +65,37 @@ pub(in crate::agent) struct GpuCounters {
     pub(in crate::agent) corrected: Option<u64>,
     #[prost(uint64, optional, tag = "3")]
     pub(in crate::agent) uncorrected: Option<u64>,
+}
+
+/// What the agent has learned from DCGM during one boot.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(in crate::agent) struct DcgmState {
+    #[prost(string, tag = "1")]
+    pub(in crate::agent) boot: String,
+    /// The XIDs in DCGM's last report.
+    #[prost(message, repeated, tag = "2")]
+    pub(in crate::agent) xids: Vec<GpuItem>,
+    /// Whether the states of the NVLinks have been read at least once.
+    #[prost(bool, tag = "3")]
+    pub(in crate::agent) has_link_states: bool,
+    /// The NVLinks whose state was "up" at any time.
+    #[prost(message, repeated, tag = "4")]
+    pub(in crate::agent) links_up: Vec<GpuItem>,
+    /// Whether a complete health report has been read at least once.
+    #[prost(bool, tag = "5")]
+    pub(in crate::agent) has_report: bool,
+    /// The NVLinks that every complete health report listed as down.
+    #[prost(message, repeated, tag = "6")]
+    pub(in crate::agent) links_always_down: Vec<GpuItem>,
+}
+
+/// An NVLink or an XID of a GPU.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub(in crate::agent) struct GpuItem {
+    #[prost(int32, tag = "1")]
+    pub(in crate::agent) gpu: i32,
+    #[prost(uint32, tag = "2")]
+    pub(in crate::agent) number: u32,
 }
 
 impl Record {

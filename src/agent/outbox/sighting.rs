@@ -1,6 +1,6 @@
 use navarch_proto::api::HealthEvent;
 
-use super::record::{KeptCounters, Position};
+use super::record::{DcgmState, KeptCounters, Position};
 
 /// Where an event was seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,17 +25,19 @@ pub(in crate::agent) struct Sighting {
     pub(in crate::agent) dropped: u64,
     pub(in crate::agent) position: Option<Position>,
     pub(in crate::agent) counters: Option<KeptCounters>,
+    pub(in crate::agent) dcgm: Option<DcgmState>,
 }
 
 impl Sighting {
     /// Nothing yet.
     pub(in crate::agent) fn by(seen: Seen) -> Self {
-        Self { seen, events: Vec::new(), dropped: 0, position: None, counters: None }
+        Self { seen, events: Vec::new(), dropped: 0, position: None, counters: None, dcgm: None }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        let Self { seen: _, events, dropped, position, counters } = self;
-        events.is_empty() && *dropped == 0 && position.is_none() && counters.is_none()
+        let Self { seen: _, events, dropped, position, counters, dcgm } = self;
+        let has_state = position.is_some() || counters.is_some() || dcgm.is_some();
+        events.is_empty() && *dropped == 0 && !has_state
     }
 }
 

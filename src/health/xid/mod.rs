@@ -92,18 +92,23 @@ pub(super) fn repair(event: &HealthEvent, actions: &XidActions) -> &'static str 
     if event.metrics.contains_key("notice") {
         return Action::Replace.name();
     }
+    let wanted = event.metrics.get("recovery_action").and_then(|text| number(text));
     if event.metrics.get("dcgm_health").is_some_and(|health| health == "failure") {
-        return Action::ResetGpu.name();
+        return wanted.map_or(Action::ResetGpu, recovery).name();
     }
     if event.metrics.get("gpu_lost").is_some_and(|lost| lost == "true") {
         return Action::Reboot.name();
     }
-    let wanted = event.metrics.get("recovery_action").and_then(|text| number(text));
     match event.event_type() {
         HealthEventType::Xid => of_event(event, actions).0,
         HealthEventType::EccDbe => Action::ResetGpu.name(),
         _ => wanted.map_or("", |number| recovery(number).name()),
     }
+}
+
+/// Orders the names that [`repair`] returns by how much they do. Names that are not repairs come first.
+pub(super) fn repair_rank(name: &str) -> Option<usize> {
+    [Action::ResetGpu, Action::Reboot, Action::Replace].iter().position(|one| one.name() == name)
 }
 
 /// When the cloud takes the machine of an event away; none: it is no notice of that.

@@ -1,0 +1,207 @@
+//! Polls DCGM's health watches through `dcgmi`.
+//!
+//! | file | contents |
+//! |---|---|
+//! | here | the polling loop and the output formats of `dcgmi` |
+//! | `incident` | what DCGM's messages mean, and their events |
+//! | `monitor` | which incidents are new, and which NVLinks were up |
+
+mod incident;
+mod monitor;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::Path,
+    process::Stdio,
+    time::Duration,
+};
+
+use navarch_host::run_program;
+use navarch_proto::{api::HealthEvent, timestamp::from_unix_ms};
+use serde::Deserialize;
+use tokio::process::Command;
+
+pub(crate) use self::incident::upgrade_dcgm_event;
+use self::{incident::Incident, monitor::Monitor};
+use super::{
+    outbox::{GpuItem, Seen, Sighting},
+    shared::Shared,
+    system::boot_id,
+};
+
+/// How often DCGM is asked; it looks at the GPUs itself, every 30 s unless it is told otherwise.
+const ASK_EVERY: Duration = Duration::from_secs(30);
+/// How long an answer may take.
+const LONGEST_CALL: Duration = Duration::from_secs(20);
+/// Bytes of an answer.
+const MAX_ANSWER: usize = 1 << 20;
+/// Answers in a row that cannot be used until a person is told.
+const TOLD_AFTER: u32 = 3;
+
+/// What `dcgmi health --check --json` prints: DCGM's `DcgmiOutputJson`, of which only what `Health.cpp` writes is read.
+#[derive(Deserialize)]
+struct Report {
+    #[serde(default)]
+    body: BTreeMap<String, Part>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Part {
+    value: String,
+    overflow: Vec<String>,
+    children: BTreeMap<String, Part>,
+}
+
+/// Polls until the agent stops, and reports each incident when it appears. Violations of DCGM's policies are not followed:
+/// `dcgmi policy --reg` does not name the GPU, and the health watches and the driver cover the same errors.
+pub(super) async fn run(shared: &Shared) {
+    let Some(program) = &shared.dcgm else { return };
+    let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
+    let mut monitor = Monitor::resume(shared.outbox.dcgm_state(), boot);
+    let (mut failures, mut is_watching) = (0, false);
+    loop {
+        // DCGM is stopped while GPUs are reset.
+        if !shared.is_resetting_gpus() {
+            if !is_watching {
+                // Group 0 is all GPUs, and `a` is all systems.
+                is_watching = ask(shared, program, &["health", "-g", "0", "-s", "a"]).await.is_ok();
+            }
+            match poll(shared, program, &mut monitor).await {
+                Ok(()) => failures = 0,
+                Err(error) => {
+                    (failures, is_watching) = (failures + 1, false);
+                    if failures == TOLD_AFTER {
+                        let program = program.display();
+                        tracing::warn!(%program, error, "DCGM's health report cannot be read");
+                    }
+                }
+            }
+        }
+        // A repair restarts the wait, so that the next poll sees fresh samples and links that have finished training.
+        loop {
+            tokio::select! {
+                biased;
+                () = shared.stop.cancelled() => return,
+                () = shared.repaired.notified() => {
+                    monitor.repaired();
+                    is_watching = false;
+                }
+                () = shared.clock.sleep(ASK_EVERY) => break,
+            }
+        }
+    }
+}
+
+async fn poll(shared: &Shared, program: &Path, monitor: &mut Monitor) -> Result<(), String> {
+    let links = ask(shared, program, &["nvlink", "-s"]).await.ok().and_then(|text| links_up(&text));
+    let found = incidents(&ask(shared, program, &["health", "-g", "0", "-c", "-j"]).await?)?;
+    if shared.is_resetting_gpus() {
+        // The reset began during this poll and takes the links down.
+        return Ok(());
+    }
+    let mut next = monitor.clone();
+    let timestamp = Some(from_unix_ms(shared.clock.wall_ms()));
+    let event = |incident: &Incident| {
+        let gpu_uuid = shared.gpus.uuid_of(incident.gpu).unwrap_or_default();
+        HealthEvent { timestamp, gpu_uuid, ..incident.event() }
+    };
+    let events = next.poll(links, found).iter().map(event).collect();
+    let dcgm = (next.state != monitor.state).then(|| next.state.clone());
+    // If the outbox is full, the next poll finds the same incidents new again.
+    if shared.outbox.try_add(Sighting { events, dcgm, ..Sighting::by(Seen::Dcgm) }).is_ok() {
+        *monitor = next;
+    }
+    Ok(())
+}
+
+async fn ask(shared: &Shared, program: &Path, arguments: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(program);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    match run_program(&shared.clock, command, LONGEST_CALL, MAX_ANSWER).await {
+        Ok(Ok(ended)) if ended.status.success() => {
+            Ok(String::from_utf8_lossy(&ended.output).into_owned())
+        }
+        Ok(Ok(ended)) => {
+            let said = String::from_utf8_lossy(&ended.output).trim().to_owned();
+            Err(format!("{}: {said}", ended.status))
+        }
+        Ok(Err(_)) => Err(format!("no answer within {LONGEST_CALL:?}")),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+/// Returns the incidents of GPUs. Other entities are skipped, such as `None`, under which DCGM reports an idle IMEX daemon.
+fn incidents(text: &str) -> Result<Vec<Incident>, String> {
+    // Older builds print lines before the object.
+    let json = text.find('{').map_or("", |start| &text[start..]);
+    let report: Report = serde_json::from_str(json).map_err(|error| format!("{error}: {text}"))?;
+    let gpus = report.body.get("GPU").map(|gpus| &gpus.children);
+    let mut found = Vec::new();
+    for (index, gpu) in gpus.into_iter().flatten() {
+        let errors = gpu.children.get("Errors").map(|errors| &errors.children);
+        for (system, error) in errors.into_iter().flatten() {
+            let (result, text) = (error.value.to_lowercase(), error.overflow.join(" "));
+            if result != "healthy" {
+                found.extend(Incident::parse(index.parse().unwrap_or(-1), system, &result, &text));
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Reads the output of `dcgmi nvlink -s` (`dcgmi/Nvlink.cpp`): `gpuId 0:`, then a line with one letter for each link, where `U`
+/// means up. Returns `None` if it lists no GPU.
+fn links_up(text: &str) -> Option<BTreeSet<GpuItem>> {
+    let mut up: Option<BTreeSet<GpuItem>> = None;
+    for (heading, states) in text.lines().zip(text.lines().skip(1)) {
+        let id = heading.trim().strip_prefix("gpuId ").and_then(|id| id.strip_suffix(':'));
+        let Some(gpu) = id.and_then(|id| id.parse().ok()) else { continue };
+        let links = (0..).zip(states.split_whitespace()).filter(|(_, state)| *state == "U");
+        up.get_or_insert_default().extend(links.map(|(number, _)| GpuItem { gpu, number }));
+    }
+    up
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::api::HealthEventType::{Memory, Pcie};
+
+    use super::*;
+
+    #[test]
+    fn health_report_yields_the_incidents_of_gpus() {
+        let text = r#"{
+            "body": {
+                "GPU": {"children": {"3": {"value": "Failure", "children": {"Errors": {"children": {
+                    "Memory system": {"value": "Failure", "overflow": ["Detected 1 volatile double-bit", "ECC error(s)"]},
+                    "PCIe system": {"value": "Warning", "overflow": ["9 replays in a minute"]}}}}}}},
+                "None": {"children": {"0": {"value": "Failure", "children": {"Errors": {"children": {
+                    "NVLINK system": {"value": "Failure", "overflow": ["IMEX daemon status is -3"]}}}}}}},
+                "Overall Health": {"value": "Failure"}
+            },
+            "header": ["Health Monitor Report"]
+        }"#;
+        let events: Vec<_> = incidents(text).unwrap().iter().map(Incident::event).collect();
+        let found: Vec<_> = events
+            .iter()
+            .map(|event| (event.gpu_index, event.event_type(), &*event.metrics["dcgm_health"]))
+            .collect();
+        assert_eq!(found, [(3, Memory, "failure"), (3, Pcie, "warning")]);
+        let message = "DCGM: Memory system: Detected 1 volatile double-bit ECC error(s)";
+        assert_eq!(events[0].message, message);
+        let healthy = r#"{"body": {"Overall Health": {"value": "Healthy"}}}"#;
+        assert_eq!(incidents(healthy), Ok(Vec::new()));
+        assert!(incidents("Error: Health watches not enabled. Please enable watches.").is_err());
+    }
+
+    #[test]
+    fn link_status_yields_the_gpu_links_that_are_up() {
+        let text = "GPUs:\n    gpuId 0:\n        D U X _\n    gpuId 1:\n        U D _ _\n\
+                    NvSwitches:\n    physicalId 8:\n        U U U U\n";
+        let expected = [(0, 1), (1, 0)].map(|(gpu, number)| GpuItem { gpu, number });
+        assert_eq!(links_up(text), Some(expected.into()));
+        assert_eq!(links_up("GPUs:\n    gpuId 0:\n        D D\n"), Some(BTreeSet::new()));
+        assert_eq!(links_up("GPUs:\n    No GPUs found.\n"), None);
+    }
+}

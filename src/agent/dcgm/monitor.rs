@@ -1,0 +1,169 @@
+use std::collections::BTreeSet;
+
+use super::incident::{Incident, Problem, list};
+use crate::agent::outbox::{DcgmState, GpuItem};
+
+/// DCGM 3 cuts a health report off after this many incidents (`DCGM_HEALTH_WATCH_MAX_INCIDENTS`).
+const TRUNCATED_AT: usize = 64;
+
+/// Decides which of DCGM's incidents are faults that have not been reported yet.
+#[derive(Clone, Debug)]
+pub(super) struct Monitor {
+    /// What outlives a restart of the agent.
+    pub(super) state: DcgmState,
+    /// The incidents of the last poll, other than XIDs.
+    reported: BTreeSet<Incident>,
+}
+
+impl Monitor {
+    /// Continues from the saved state if it belongs to this boot. An empty boot ID is unknown and matches nothing.
+    pub(super) fn resume(saved: Option<DcgmState>, boot: String) -> Self {
+        let saved = saved.filter(|saved| !boot.is_empty() && saved.boot == boot);
+        let state = saved.unwrap_or(DcgmState { boot, ..DcgmState::default() });
+        Self { state, reported: BTreeSet::new() }
+    }
+
+    /// Makes the next poll report every failure that the repair did not fix. XIDs are exempt: DCGM lists an XID until its host
+    /// engine restarts, even if the GPU has been reset (`m_gpuXidHistory` in `DcgmHealthWatch.cpp`).
+    pub(super) fn repaired(&mut self) {
+        self.reported.clear();
+    }
+
+    /// Returns the incidents to report. `links_up` must have been read before `incidents`, or a link that came up between the
+    /// two would appear to have gone down. It is `None` if the link states could not be read.
+    pub(super) fn poll(
+        &mut self,
+        links_up: Option<BTreeSet<GpuItem>>,
+        incidents: Vec<Incident>,
+    ) -> Vec<Incident> {
+        self.record_links(links_up, &incidents);
+        let (mut xids, mut others, mut new) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
+        for incident in incidents.into_iter().filter_map(|incident| self.with_evidence(incident)) {
+            let is_new = match incident.problem {
+                Problem::Xid(number) => {
+                    let xid = GpuItem { gpu: incident.gpu, number };
+                    xids.insert(xid) && !self.state.xids.contains(&xid)
+                }
+                _ => others.insert(incident.clone()) && !self.reported.contains(&incident),
+            };
+            if is_new {
+                new.push(incident);
+            }
+        }
+        self.state.xids = xids.into_iter().collect();
+        self.reported = others;
+        new
+    }
+
+    fn record_links(&mut self, links_up: Option<BTreeSet<GpuItem>>, incidents: &[Incident]) {
+        let state = &mut self.state;
+        if let Some(mut up) = links_up {
+            up.extend(&state.links_up);
+            (state.links_up, state.has_link_states) = (up.into_iter().collect(), true);
+        }
+        let (mut down, mut others) = (Vec::new(), 0);
+        for Incident { gpu, problem, .. } in incidents {
+            match problem {
+                Problem::LinksDown(links) => {
+                    down.extend(links.iter().map(|&number| GpuItem { gpu: *gpu, number }));
+                }
+                _ => others += 1,
+            }
+        }
+        if down.len() + others == TRUNCATED_AT {
+            return;
+        }
+        match state.has_report {
+            true => state.links_always_down.retain(|link| down.contains(link)),
+            false => (state.links_always_down, state.has_report) = (down, true),
+        }
+    }
+
+    /// The link states are the better evidence, because a health report also omits links that are disabled, as with MIG.
+    fn was_up(&self, link: GpuItem) -> bool {
+        match self.state.has_link_states {
+            true => self.state.links_up.contains(&link),
+            false => self.state.has_report && !self.state.links_always_down.contains(&link),
+        }
+    }
+
+    /// Turns links that went down into a failure, and drops those that were never up, as on a PCIe card without a bridge.
+    fn with_evidence(&self, incident: Incident) -> Option<Incident> {
+        let Problem::LinksDown(down) = &incident.problem else { return Some(incident) };
+        let was_up = |&number: &u32| self.was_up(GpuItem { gpu: incident.gpu, number });
+        let lost: BTreeSet<u32> = down.iter().copied().filter(was_up).collect();
+        let text = format!("NVLinks that were up earlier in this boot are down: {}", list(&lost));
+        (!lost.is_empty()).then_some(Incident { problem: Problem::Failure, text, ..incident })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn monitor() -> Monitor {
+        Monitor::resume(None, "boot-1".to_owned())
+    }
+
+    fn restart(monitor: &Monitor, boot: &str) -> Monitor {
+        Monitor::resume(Some(monitor.state.clone()), boot.to_owned())
+    }
+
+    fn up(links: &[u32]) -> Option<BTreeSet<GpuItem>> {
+        Some(links.iter().map(|&number| GpuItem { gpu: 0, number }).collect())
+    }
+
+    fn down(links: impl IntoIterator<Item = u32>) -> Vec<Incident> {
+        let message = |link| format!("GPU 0's NvLink link {link} is currently down");
+        let text: Vec<_> = links.into_iter().map(message).collect();
+        Incident::parse(0, "NVLINK system", "failure", &text.join(", "))
+    }
+
+    fn problems(incidents: Vec<Incident>) -> Vec<Problem> {
+        incidents.into_iter().map(|incident| incident.problem).collect()
+    }
+
+    #[test]
+    fn link_is_a_failure_only_if_it_was_up_in_this_boot() {
+        let mut monitor = monitor();
+        assert_eq!(monitor.poll(up(&[2, 3]), down([0, 1])), []);
+        let lost = restart(&monitor, "boot-1").poll(up(&[2]), down([0, 1, 3]));
+        assert!(lost[0].text.ends_with("are down: 3"), "{lost:?}");
+        assert_eq!(problems(lost), [Problem::Failure]);
+        assert_eq!(restart(&monitor, "boot-2").poll(up(&[2]), down([0, 1, 3])), []);
+    }
+
+    #[test]
+    fn disabled_link_that_is_later_down_is_not_a_failure() {
+        let mut monitor = monitor();
+        assert_eq!(monitor.poll(up(&[]), Vec::new()), []);
+        assert_eq!(monitor.poll(None, down([0, 1])), []);
+    }
+
+    #[test]
+    fn earlier_reports_are_the_evidence_without_link_states() {
+        let mut monitor = monitor();
+        assert_eq!(monitor.poll(None, down([0, 1])), []);
+        assert_eq!(monitor.poll(None, down([0])), []);
+        assert_eq!(problems(monitor.poll(None, down([0, 1]))), [Problem::Failure]);
+        let mut truncated = self::monitor();
+        assert_eq!(truncated.poll(None, down(0..64)), []);
+        assert_eq!(truncated.poll(None, down(1..65)), []);
+    }
+
+    #[test]
+    fn failure_is_reported_again_after_a_repair_and_an_xid_is_not() {
+        let text =
+            "Detected 1 volatile double-bit ECC error(s) in GPU 0., Detected XID 95 for GPU 0";
+        let both = || Incident::parse(0, "Memory system", "failure", text);
+        let mut monitor = monitor();
+        assert_eq!(problems(monitor.poll(None, both())), [Problem::Failure, Problem::Xid(95)]);
+        assert_eq!(monitor.poll(None, both()), []);
+        monitor.repaired();
+        assert_eq!(problems(monitor.poll(None, both())), [Problem::Failure]);
+        assert_eq!(problems(restart(&monitor, "boot-1").poll(None, both())), [Problem::Failure]);
+        // DCGM restarted and forgot the XID, so the next one that it lists is new.
+        assert_eq!(monitor.poll(None, Vec::new()), []);
+        assert_eq!(monitor.poll(None, both()).len(), 2);
+    }
+}

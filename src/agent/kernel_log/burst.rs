@@ -1,0 +1,117 @@
+use super::stamp::Stamp;
+use crate::agent::{
+    gpu::PciAddress,
+    outbox::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
+};
+
+/// How many bursts are tracked at once.
+const MAX_BURSTS: usize = 1_024;
+/// How many distinct severity details of one burst are reported.
+const MAX_DETAILS: usize = 16;
+/// The driver logs these XIDs once for each process that a single fault ends: 45 is the cleanup after an earlier error, and 95
+/// is an uncontained error. Source: NVIDIA's XID catalog.
+const XIDS_OF_ALL_PROCESSES: [u32; 2] = [45, 95];
+
+/// A line with an XID or an SXid.
+#[derive(Clone, Debug)]
+pub(super) struct ErrorLine<'a> {
+    /// The GPU or the NVSwitch.
+    pub(super) address: PciAddress,
+    pub(super) code: u32,
+    pub(super) detail: &'a str,
+    pub(super) stamp: Option<Stamp>,
+    pub(super) read_ms: u64,
+    /// The ID that the line's event has if it is reported.
+    pub(super) event_id: &'a str,
+}
+
+/// How a line relates to the lines before it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Novelty {
+    /// It starts a new fault.
+    New,
+    /// It belongs to the event with this ID, and the policy must evaluate it too.
+    Update(String),
+    /// It adds nothing to an earlier line.
+    Duplicate,
+}
+
+/// Groups the lines that the driver logs for one fault.
+#[derive(Debug, Default)]
+pub(super) struct Bursts {
+    /// The burst with the most recent line is last.
+    open: Vec<Burst>,
+}
+
+#[derive(Debug)]
+struct Burst {
+    address: PciAddress,
+    code: u32,
+    /// `None` until a line names the process.
+    pid: Option<u32>,
+    event_id: String,
+    details: Vec<String>,
+    last_stamp: Option<Stamp>,
+    last_read_ms: u64,
+    reported_ms: u64,
+}
+
+impl Bursts {
+    pub(super) fn add(&mut self, line: ErrorLine<'_>) -> Novelty {
+        let pid = pid_of(line.detail).filter(|_| !XIDS_OF_ALL_PROCESSES.contains(&line.code));
+        let detail = severity_detail(line.detail).map(str::to_owned);
+        let Some(index) = self.open.iter().rposition(|burst| burst.includes(&line, pid)) else {
+            if self.open.len() == MAX_BURSTS {
+                self.open.remove(0);
+            }
+            self.open.push(Burst {
+                address: line.address,
+                code: line.code,
+                pid,
+                event_id: line.event_id.to_owned(),
+                details: detail.into_iter().collect(),
+                last_stamp: line.stamp,
+                last_read_ms: line.read_ms,
+                reported_ms: line.read_ms,
+            });
+            return Novelty::New;
+        };
+        let mut burst = self.open.remove(index);
+        burst.pid = burst.pid.or(pid);
+        (burst.last_stamp, burst.last_read_ms) = (line.stamp, line.read_ms);
+        let has_room = burst.details.len() < MAX_DETAILS;
+        let detail = detail.filter(|detail| has_room && !burst.details.contains(detail));
+        let is_due = line.read_ms.abs_diff(burst.reported_ms) >= REPEAT_AFTER_MS;
+        let mut novelty = Novelty::Duplicate;
+        if detail.is_some() || is_due {
+            burst.details.extend(detail);
+            burst.reported_ms = line.read_ms;
+            novelty = Novelty::Update(burst.event_id.clone());
+        }
+        self.open.push(burst);
+        novelty
+    }
+}
+
+impl Burst {
+    fn includes(&self, line: &ErrorLine<'_>, pid: Option<u32>) -> bool {
+        let other_process = self.pid.zip(pid).is_some_and(|(one, other)| one != other);
+        if (self.address, self.code) != (line.address, line.code) || other_process {
+            return false;
+        }
+        let read_gap_ms = line.read_ms.abs_diff(self.last_read_ms);
+        match (&self.last_stamp, &line.stamp) {
+            // The lines' own times decide, because a backlog is read at once and a burst may be read in parts.
+            (Some(last), Some(now)) => {
+                now.is_within(last, BURST_GAP_MS) && read_gap_ms < REPEAT_AFTER_MS
+            }
+            _ => read_gap_ms < BURST_GAP_MS,
+        }
+    }
+}
+
+/// Reads `pid=1234, ...`. The driver writes `pid='<unknown>'`, `pid=0` or nothing if it does not know the process.
+fn pid_of(detail: &str) -> Option<u32> {
+    let pid = detail.strip_prefix("pid=")?.split(',').next()?;
+    pid.trim_matches('\'').parse().ok().filter(|pid| *pid != 0)
+}

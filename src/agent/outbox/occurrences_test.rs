@@ -1,0 +1,170 @@
+use navarch_proto::timestamp::from_unix_ms;
+
+use super::{
+    Seen::{Dcgm, Driver, KernelLog},
+    *,
+};
+
+fn xid(code: &str, gpu_index: i32, at_ms: u64) -> HealthEvent {
+    HealthEvent {
+        timestamp: Some(from_unix_ms(at_ms)),
+        event_type: HealthEventType::Xid.into(),
+        gpu_index,
+        metrics: [("xid_code".to_owned(), code.to_owned())].into(),
+        ..HealthEvent::default()
+    }
+}
+
+impl Occurrences {
+    fn is_second(&mut self, event: &HealthEvent, seen: Seen, now_ms: u64) -> bool {
+        self.add(event, seen, now_ms).is_none()
+    }
+}
+
+/// Taken in one after the other, an hour late.
+fn plays(table: &[(Seen, &str, i32, u64, bool)]) {
+    let mut occurrences = Occurrences::default();
+    for &(seen, code, gpu, at_ms, second) in table {
+        let event = xid(code, gpu, at_ms);
+        let told = occurrences.is_second(&event, seen, 3_600_000 + at_ms);
+        assert_eq!(told, second, "{seen:?} {code} on {gpu} at {at_ms}");
+    }
+}
+
+/// Without it one XID would count twice, or two as one.
+#[test]
+fn what_both_tell_is_one() {
+    plays(&[
+        (KernelLog, "79", 3, 1_000, false),
+        (Driver, "79", 3, 1_100, true),
+        // The pair is complete: this is another one.
+        (Driver, "79", 3, 2_200, false),
+        (Driver, "79", 3, 3_300, false),
+        (KernelLog, "79", 3, 3_400, true),
+        (KernelLog, "79", 3, 3_400, true),
+        (KernelLog, "79", 3, 3_400, false),
+        // Other codes and other GPUs have nothing to do with it.
+        (Driver, "31", 0, 2_000, false),
+        (KernelLog, "31", 1, 2_000, false),
+        (KernelLog, "13", 0, 2_000, false),
+    ]);
+    let thermal = HealthEvent::default();
+    let mut occurrences = Occurrences::default();
+    assert!(
+        !occurrences.is_second(&thermal, Driver, 0)
+            && !occurrences.is_second(&thermal, KernelLog, 0)
+    );
+}
+
+/// Without it an XID of an hour ago that the log tells at a start would take away the one that the driver tells now,
+/// and one that is read late would count twice.
+#[test]
+fn it_counts_when_it_happened_and_not_when_it_was_read() {
+    plays(&[
+        (KernelLog, "48", 0, 100_000, false),
+        (Driver, "48", 0, 105_001, false),
+        // Told in another order than they happened, and each finds its own.
+        (KernelLog, "48", 0, 200_000, false),
+        (KernelLog, "48", 0, 204_000, false),
+        (Driver, "48", 0, 204_100, true),
+        (Driver, "48", 0, 195_000, true),
+        (KernelLog, "48", 0, 104_000, true),
+        (Driver, "48", 0, 99_000, true),
+    ]);
+    let undated = HealthEvent { timestamp: None, ..xid("48", 0, 0) };
+    let mut occurrences = Occurrences::default();
+    assert!(!occurrences.is_second(&undated, Driver, 7_000));
+    assert!(occurrences.is_second(&xid("48", 0, 9_000), KernelLog, 50_000));
+}
+
+/// Without it the XID of one GPU would be lost for that of another.
+#[test]
+fn a_gpu_that_is_not_known_is_guessed_only_where_there_is_no_other() {
+    plays(&[
+        (KernelLog, "94", -1, 1_000, false),
+        (Driver, "94", 5, 1_100, true),
+        // Two may be it.
+        (Driver, "94", 1, 20_000, false),
+        (Driver, "94", 2, 20_000, false),
+        (KernelLog, "94", -1, 20_100, false),
+        // Two were not mapped, and these are not the reason to lose one.
+        (KernelLog, "63", -1, 40_000, false),
+        (KernelLog, "63", -1, 40_000, false),
+        (Driver, "63", 7, 40_000, false),
+        // What is known comes first.
+        (KernelLog, "31", -1, 60_000, false),
+        (KernelLog, "31", 4, 61_000, false),
+        (Driver, "31", 4, 60_000, true),
+        (Driver, "31", 6, 60_000, true),
+    ]);
+    let on = |uuid: &str, index| HealthEvent { gpu_uuid: uuid.to_owned(), ..xid("79", index, 0) };
+    let mut occurrences = Occurrences::default();
+    assert!(!occurrences.is_second(&on("GPU-a", 0), KernelLog, 0));
+    assert!(!occurrences.is_second(&on("GPU-b", -1), Driver, 0), "another, by its UUID");
+    assert!(occurrences.is_second(&on("GPU-a", -1), Driver, 0), "the same, by its UUID");
+}
+
+/// Without it an event that is taken in a second time, after a panic, would find itself two partners.
+#[test]
+fn an_event_that_is_taken_in_again_is_one() {
+    let event = HealthEvent { event_id: "e".to_owned(), ..xid("79", 0, 0) };
+    let mut occurrences = Occurrences::default();
+    assert!(!occurrences.is_second(&event, Driver, 0) && !occurrences.is_second(&event, Driver, 0));
+    assert!(occurrences.is_second(&xid("79", 0, 0), KernelLog, 0));
+    assert!(!occurrences.is_second(&xid("79", 0, 0), KernelLog, 0));
+}
+
+#[test]
+fn burst_of_nvml_events_is_one_event() {
+    plays(&[
+        (Driver, "13", 3, 1_000, false),
+        (Driver, "13", 4, 1_001, false),
+        (Driver, "43", 3, 1_002, false),
+        (Driver, "13", 3, 1_003, true),
+        (KernelLog, "13", 3, 1_000, true),
+        (Driver, "13", 3, 1_900, true),
+        (Driver, "13", 3, 2_800, true),
+        (Driver, "13", 3, 3_800, false),
+    ]);
+    let mut occurrences = Occurrences::default();
+    let storm = (0..300).filter_map(|step| {
+        let event = HealthEvent { event_id: step.to_string(), ..xid("95", 0, step * 500) };
+        occurrences.add(&event, Driver, 0)
+    });
+    let repeats: Vec<_> = storm.map(|event| event.metrics.get(REPEAT_OF).cloned()).collect();
+    assert_eq!(repeats, [None, Some("0".to_owned()), Some("0".to_owned())]);
+}
+
+#[test]
+fn xid_from_all_three_sources_is_one_event() {
+    plays(&[
+        (KernelLog, "94", 2, 1_000, false),
+        (Driver, "94", 2, 1_100, true),
+        (KernelLog, "94", 2, 9_000, false),
+        // DCGM lists an XID once, however often it occurred.
+        (Dcgm, "94", 2, 31_000, true),
+        (Dcgm, "94", 3, 31_000, false),
+        (Dcgm, "95", 2, 31_000, false),
+        (KernelLog, "95", 2, 31_100, true),
+        (Driver, "95", 2, 31_200, true),
+        (KernelLog, "95", 2, 40_000, false),
+        // DCGM was restarted, and is the only source of this one.
+        (Dcgm, "94", 2, 900_000, false),
+    ]);
+}
+
+#[test]
+fn log_line_with_a_recovery_action_is_kept_after_the_bare_xid() {
+    let event = |id: &str, message: &str| HealthEvent {
+        event_id: id.to_owned(),
+        message: message.to_owned(),
+        ..xid("154", 0, 1_000)
+    };
+    let mut occurrences = Occurrences::default();
+    assert!(!occurrences.is_second(&event("nvml", "XID 154"), Driver, 0));
+    let line = event("line-1", "XID 154: GPU recovery action changed from 0x0 (None) to 0x1 (x)");
+    assert_eq!(occurrences.add(&line, KernelLog, 0).unwrap().metrics[REPEAT_OF], "nvml");
+    let mut update = event("line-2", "XID 154: GPU recovery action changed to 0x2 (y)");
+    update.metrics.insert(REPEAT_OF.to_owned(), "line-1".to_owned());
+    assert_eq!(occurrences.add(&update, KernelLog, 0).unwrap().metrics[REPEAT_OF], "nvml");
+}

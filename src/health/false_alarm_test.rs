@@ -1,0 +1,99 @@
+//! Tests of DCGM events from 0.2.0 agents, and of faults that are reported more than once.
+
+use navarch_proto::api::{
+    HealthEvent, HealthEventType,
+    HealthStatus::{Degraded, Unhealthy},
+    ReportHealthRequest,
+};
+
+use super::{Policy, Verdict};
+
+fn judge(policy: &str, events: Vec<HealthEvent>) -> Verdict {
+    let report = ReportHealthRequest { events, ..ReportHealthRequest::default() };
+    let verdict = Policy::compile(policy, 0).unwrap().judge(&report).unwrap();
+    assert_eq!(verdict.failures, []);
+    verdict
+}
+
+fn action(verdict: &Verdict) -> &str {
+    &verdict.event.as_ref().unwrap().action
+}
+
+/// Returns what an agent of 0.2.0 sends for a system whose result is "Failure".
+fn old_dcgm(text: &str) -> HealthEvent {
+    HealthEvent {
+        event_id: "dcgm".to_owned(),
+        event_type: HealthEventType::DriverError.into(),
+        metrics: [("dcgm_health".to_owned(), "failure".to_owned())].into(),
+        message: format!("DCGM: {text}"),
+        ..HealthEvent::default()
+    }
+}
+
+fn xid(id: &str, code: u32, message: &str) -> HealthEvent {
+    HealthEvent {
+        event_id: id.to_owned(),
+        event_type: HealthEventType::Xid.into(),
+        metrics: [("xid_code".to_owned(), code.to_string())].into(),
+        message: message.to_owned(),
+        ..HealthEvent::default()
+    }
+}
+
+#[test]
+fn dcgm_failure_of_an_old_agent_is_judged_by_its_message() {
+    let degraded = [
+        ("Internal error: Detected XID 94 for GPU 0", "other-xid"),
+        ("NVLINK system: GPU 0's NvLink link 0 is currently down", "nvlink"),
+        ("Memory system: Something new happened.", "dcgm-warning"),
+    ];
+    for (text, rule) in degraded {
+        let verdict = judge("", vec![old_dcgm(text)]);
+        assert_eq!((verdict.overall, &*verdict.rule), (Degraded, rule), "{text}");
+    }
+    let unhealthy = [
+        ("Internal error: Detected XID 94 for GPU 0, Detected XID 119 for GPU 0", "reset-gpu"),
+        ("Internal error: GPU 0 has fallen off the bus", "reboot"),
+        ("Memory system: Detected 1 volatile double-bit ECC error(s) in GPU 0.", "reset-gpu"),
+        ("Driver: GPU 0 fault may have left the OS in an inconsistent state.", "reboot"),
+    ];
+    for (text, repair) in unhealthy {
+        let verdict = judge("", vec![old_dcgm(text)]);
+        assert_eq!((verdict.overall, action(&verdict)), (Unhealthy, repair), "{text}");
+    }
+}
+
+#[test]
+fn xid_actions_apply_to_the_dcgm_xids_of_an_old_agent() {
+    let policy =
+        include_str!("built_in.yaml").to_owned() + "xid_actions: {94: reboot, 119: none}\n";
+    let verdict = |code| {
+        judge(&policy, vec![old_dcgm(&format!("Internal error: Detected XID {code} for GPU 0"))])
+    };
+    assert_eq!((verdict(94).overall, action(&verdict(94))), (Unhealthy, "reboot"));
+    assert_eq!(verdict(119).overall, Degraded);
+}
+
+#[test]
+fn history_counts_a_fault_once_however_often_it_is_reported() {
+    let dcgm = old_dcgm("Internal error: Detected XID 94 for GPU 0, Detected XID 31 for GPU 0");
+    let verdict = judge("", vec![xid("log", 94, ""), dcgm]);
+    assert_eq!(verdict.reported.iter().map(|event| event.code).collect::<Vec<_>>(), [94, 31]);
+    let mut fatal = xid("second", 149, "NETIR Fatal");
+    fatal.metrics.insert("repeat_of".to_owned(), "first".to_owned());
+    let verdict = judge("", vec![xid("first", 149, "NETIR Nonfatal"), fatal]);
+    assert_eq!((verdict.overall, verdict.reported.len()), (Unhealthy, 1));
+}
+
+#[test]
+fn largest_repair_of_a_crash_is_kept() {
+    for codes in [[119, 79], [79, 119]] {
+        let events = codes.map(|code| xid(&code.to_string(), code, ""));
+        assert_eq!(action(&judge("", events.into())), "reboot", "{codes:?}");
+    }
+    // The fleet keeps one finding for each rule, so the later report needs another rule than the first.
+    let first = judge("", vec![xid("a", 154, "changed from 0x0 (None) to 0x1 (Reset)")]);
+    let later = judge("", vec![xid("b", 154, "changed from 0x1 (Reset) to 0x2 (Reboot)")]);
+    assert_eq!((action(&first), action(&later)), ("reset-gpu", "reboot"));
+    assert_ne!(first.rule, later.rule);
+}
