@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use reqwest::StatusCode;
 use serde::de::DeserializeOwned;
 
 use super::ProviderError;
@@ -47,6 +48,20 @@ impl Kind {
                 reply.status
             ))
         })
+    }
+}
+
+/// Whether a status says that the request was not carried out. That is true of the 4xx codes (RFC 9110, section 15.5), except for
+/// those that can follow an effect: 408, 409, 425 (RFC 8470), and 499, with which proxies report a call that they cancelled.
+pub(in crate::provider) fn is_rejection(status: StatusCode) -> bool {
+    status.is_client_error() && !matches!(status.as_u16(), 408 | 409 | 425 | 499)
+}
+
+/// Converts the error of a call that follows an accepted change. It says nothing about whether that change took effect.
+pub(in crate::provider) fn after_acceptance(error: ProviderError) -> ProviderError {
+    match error {
+        ProviderError::Ambiguous(_) => error,
+        _ => ProviderError::Ambiguous(format!("it was accepted, but a later call failed: {error}")),
     }
 }
 

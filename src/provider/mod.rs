@@ -49,6 +49,8 @@ mod instance_type;
 mod kind;
 mod kubernetes;
 mod lambda;
+#[cfg(test)]
+mod launch_ambiguity_test;
 mod machine;
 mod order;
 pub(crate) mod set_up;

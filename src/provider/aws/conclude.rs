@@ -3,7 +3,7 @@ use quick_xml::{Reader, events::Event};
 use crate::outbound::Reply;
 use crate::provider::{
     ProviderError,
-    call_kind::{Kind, quote, rate_limited},
+    call_kind::{Kind, is_rejection, quote, rate_limited},
 };
 
 /// How far a clock may be off before signatures are refused for it, less a minute. Source: "Troubleshoot Signature Version 4", IAM
@@ -51,7 +51,7 @@ pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {
         | "MissingAuthenticationToken"
         | "ExpiredToken"
         | "RequestExpired" => ProviderError::Unauthorized(said + &clock_note(reply, now_ms)),
-        _ if kind == Kind::Change && reply.status.is_client_error() && !code.is_empty() => {
+        _ if kind == Kind::Change && is_rejection(reply.status) && !code.is_empty() => {
             ProviderError::Invalid(said)
         }
         _ => kind.unsettled(said),

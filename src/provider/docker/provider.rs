@@ -12,7 +12,7 @@ use super::wire::{Inspected, Listed, Usual, ca_archive, container};
 use crate::outbound::Reply;
 use crate::provider::{
     InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart, Termination,
-    call_kind::{Kind, quote},
+    call_kind::{Kind, after_acceptance, quote},
     cloud::{CloudApi, CloudOptions, is_older},
     container::{ContainerBoot, offers},
     timestamp::millis,
@@ -97,24 +97,25 @@ impl DockerProvider {
         }
     }
 
-    /// Starts a container that was made. One that cannot start goes: nobody would find out what is wrong with it otherwise.
-    async fn start(&self, name: &str, ca: &str, session: u64) -> Result<(), ProviderError> {
+    /// Starts a container that was created. Returns the daemon's reason if it refuses.
+    async fn start(
+        &self,
+        name: &str,
+        ca: &str,
+        session: u64,
+    ) -> Result<Option<String>, ProviderError> {
         if !ca.is_empty() {
             let request = self.request(Method::PUT, &[name, "archive"]).await?;
             let request = request.query(&[("path", "/")]).body(ca_archive(ca));
             let reply = self.change(request, session).await?;
             if !reply.status.is_success() {
-                return Err(refused(Kind::Change, &reply));
+                return Ok(Some(said(&reply)));
             }
         }
         let request = self.request(Method::POST, &[name, "start"]).await?;
         let reply = self.change(request, session).await?;
-        if reply.status.is_success() || reply.status == StatusCode::NOT_MODIFIED {
-            return Ok(());
-        }
-        let why = said(&reply);
-        self.remove(name).await?;
-        Err(ProviderError::Invalid(format!("the container cannot start: {why}")))
+        let has_started = reply.status.is_success() || reply.status == StatusCode::NOT_MODIFIED;
+        Ok((!has_started).then(|| said(&reply)))
     }
 
     async fn remove(&self, name: &str) -> Result<(), ProviderError> {
@@ -158,18 +159,19 @@ impl Provider for DockerProvider {
                 return Err(refused(Kind::Change, &reply));
             }
         }
-        let Some(found) = self.inspect(name).await? else {
+        let Some(found) = self.inspect(name).await.map_err(after_acceptance)? else {
             let message = "it is older than the daemon remembers, and there is no such container";
             return Err(ProviderError::Invalid(message.to_owned()));
         };
         if found.state.status != "created" {
             return Ok(found.into());
         }
-        self.start(name, &ca, session).await?;
-        let found = self
-            .inspect(name)
-            .await
-            .map_err(|error| ProviderError::Ambiguous(error.to_string()))?;
+        if let Some(why) = self.start(name, &ca, session).await.map_err(after_acceptance)? {
+            // The refusal is final only once the container is removed.
+            self.remove(name).await.map_err(after_acceptance)?;
+            return Err(ProviderError::Invalid(format!("the container cannot start: {why}")));
+        }
+        let found = self.inspect(name).await.map_err(after_acceptance)?;
         found.map(Machine::from).ok_or_else(|| {
             ProviderError::Ambiguous("the container is gone right after its start".to_owned())
         })

@@ -65,7 +65,7 @@ pub(super) fn failed(code: &str, message: &str) -> ProviderError {
         | "UNSUPPORTED_OPERATION" => ProviderError::Capacity(said),
         "QUOTA_EXCEEDED" | "LIMIT_EXCEEDED" => ProviderError::Quota(said),
         "PERMISSIONS_ERROR" => ProviderError::Unauthorized(said),
-        "INTERNAL_ERROR" => ProviderError::Ambiguous(said),
+        "INTERNAL_ERROR" | "RESOURCE_ALREADY_EXISTS" => ProviderError::Ambiguous(said),
         _ => ProviderError::Invalid(said),
     }
 }

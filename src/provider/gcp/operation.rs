@@ -7,7 +7,10 @@ use super::{
     provider::GcpProvider,
     wire::Operation,
 };
-use crate::provider::{ProviderError, call_kind::Kind};
+use crate::provider::{
+    ProviderError,
+    call_kind::{Kind, after_acceptance},
+};
 
 /// Google says within half a minute that a zone has none.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -38,18 +41,21 @@ impl GcpProvider {
                 return Ok(Progress::UnderWay);
             }
             self.api.clock.sleep(ASK_AGAIN).await;
-            let path = ["zones", zone, "operations", &operation.name];
-            let reply = self.ask(self.request(Method::GET, &path).await?, Kind::Change).await?;
-            operation = match reply.status {
-                StatusCode::OK => Kind::Change.decode(&reply)?,
-                // Whether it took effect is not known, whatever the answer to this question.
-                _ => return Err(ProviderError::Ambiguous(refused(Kind::Read, &reply).to_string())),
-            };
+            operation = self.poll(zone, &operation.name).await.map_err(after_acceptance)?;
         }
         let errors = operation.error.map(|error| error.errors).unwrap_or_default();
         match errors.first() {
             None => Ok(Progress::Done),
             Some(error) => Err(failed(&error.code, &error.message)),
+        }
+    }
+
+    async fn poll(&self, zone: &str, name: &str) -> Result<Operation, ProviderError> {
+        let request = self.request(Method::GET, &["zones", zone, "operations", name]).await?;
+        let reply = self.ask(request, Kind::Read).await?;
+        match reply.status {
+            StatusCode::OK => Kind::Read.decode(&reply),
+            _ => Err(refused(Kind::Read, &reply)),
         }
     }
 }

@@ -22,9 +22,9 @@ use super::{
 };
 use crate::outbound::Reply;
 use crate::provider::{
-    HostFault, InstanceType, Machine, Order, OrderTerms, Provider, ProviderError, Restart,
-    Termination,
-    call_kind::Kind,
+    HostFault, InstanceType, Machine, MachineState, Order, OrderTerms, Provider, ProviderError,
+    Restart, Termination,
+    call_kind::{Kind, after_acceptance},
     cloud::{CloudApi, CloudOptions, bearing, is_older, merged},
     registry::Environment,
 };
@@ -222,11 +222,15 @@ impl Provider for GcpProvider {
             _ => return Err(refused(Kind::Change, &reply)),
         }
         let operation: Operation = Kind::Change.decode(&reply)?;
-        let why = match self.follow(zone, operation).await? {
-            Progress::Done => "it was made",
-            Progress::UnderWay => "it is still being made",
+        let machine = match self.follow(zone, operation).await {
+            Ok(Progress::Done) => self.bought(zone, name, "it was made").await?,
+            Ok(Progress::UnderWay) => self.bought(zone, name, "it is still being made").await?,
+            // The instance may exist although its operation failed or cannot be read.
+            Err(error) => {
+                let found = self.read(zone, name).await.map_err(after_acceptance)?;
+                found.filter(|one| one.state == MachineState::Running).ok_or(error)?
+            }
         };
-        let machine = self.bought(zone, name, why).await?;
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.insert(machine.id.clone(), machine.zone.clone());
         Ok(machine)

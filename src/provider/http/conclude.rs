@@ -4,16 +4,13 @@ use serde::Deserialize;
 use crate::outbound::Reply;
 use crate::provider::{
     ProviderError,
-    call_kind::{Kind, quote, rate_limited},
+    call_kind::{Kind, is_rejection, quote, rate_limited},
 };
 
 impl Kind {
-    /// Whether a status says that this request was not carried out. Of the 4xx (RFC 9110, section 15.5; RFC 8470 for 425) those are
-    /// left out that may come after the effect: 408, 409 and 425.
+    /// Whether a status says that this request was not carried out.
     fn is_refusal(self, status: StatusCode) -> bool {
-        let late = [StatusCode::REQUEST_TIMEOUT, StatusCode::CONFLICT, StatusCode::TOO_EARLY];
-        status == StatusCode::UNAUTHORIZED
-            || self == Self::Change && status.is_client_error() && !late.contains(&status)
+        status == StatusCode::UNAUTHORIZED || self == Self::Change && is_rejection(status)
     }
 
     /// The error for an answer that is not one of those wished for.

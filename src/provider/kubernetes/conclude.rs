@@ -4,7 +4,7 @@ use serde::Deserialize;
 use crate::outbound::Reply;
 use crate::provider::{
     ProviderError,
-    call_kind::{Kind, quote, rate_limited},
+    call_kind::{Kind, is_rejection, quote, rate_limited},
 };
 
 /// What the API says of an error. Source: "Status v1 meta", reference of Kubernetes.
@@ -30,7 +30,7 @@ pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
         StatusCode::TOO_MANY_REQUESTS => rate_limited(message, reply),
         // A listing took too long, and its next page is gone.
         StatusCode::GONE => kind.unsettled(message),
-        status if status.is_client_error() => ProviderError::Unauthorized(message),
+        status if is_rejection(status) => ProviderError::Unauthorized(message),
         _ => kind.unsettled(message),
     }
 }

@@ -14,7 +14,7 @@ use super::{
 use crate::outbound::kubernetes::{Access, Token};
 use crate::provider::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination,
-    call_kind::Kind,
+    call_kind::{Kind, after_acceptance},
     cloud::{CloudApi, CloudOptions},
     container::{ContainerBoot, offers},
     registry::Environment,
@@ -120,7 +120,6 @@ impl KubernetesProvider {
 
     /// Waits until the Pod has a node. One that gets none in time is deleted: others may have room.
     async fn placed(&self, name: &str, session: u64) -> Result<Machine, ProviderError> {
-        let unknown = |error: ProviderError| ProviderError::Ambiguous(error.to_string());
         let until = self.api.clock.now() + self.schedule_timeout;
         loop {
             let is_late = self.api.clock.now() >= until;
@@ -128,7 +127,7 @@ impl KubernetesProvider {
                 Ok(Some(pod)) if pod.is_placed() => return Ok(self.usual.machine(pod)),
                 Ok(Some(pod)) if is_late => {
                     let version = Some(pod.version()).filter(|version| !version.is_empty());
-                    if self.delete((name, version), session).await.map_err(unknown)? {
+                    if self.delete((name, version), session).await.map_err(after_acceptance)? {
                         let why = format!("no node for the Pod: {}", pod.waits_for());
                         return Err(ProviderError::Capacity(why));
                     }
@@ -138,7 +137,7 @@ impl KubernetesProvider {
                     let message = "the Pod was deleted before it had a node".to_owned();
                     return Err(ProviderError::Capacity(message));
                 }
-                Err(error) if is_late => return Err(unknown(error)),
+                Err(error) if is_late => return Err(after_acceptance(error)),
                 Err(_) => {}
             }
             self.api.clock.sleep(LOOK_AGAIN).await;

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use crate::outbound::Reply;
 use crate::provider::{
     ProviderError,
-    call_kind::{Kind, quote, rate_limited},
+    call_kind::{Kind, is_rejection, quote, rate_limited},
 };
 
 #[derive(Deserialize)]
@@ -46,7 +46,7 @@ pub(super) fn refused(kind: Kind, reply: &Reply) -> ProviderError {
         code if reply.status.is_server_error() || code.starts_with("provider/") => {
             kind.unsettled(said)
         }
-        _ if reply.status.is_client_error() && kind == Kind::Change => ProviderError::Invalid(said),
+        _ if is_rejection(reply.status) && kind == Kind::Change => ProviderError::Invalid(said),
         _ => kind.unsettled(said),
     }
 }

@@ -1,0 +1,190 @@
+//! Once a cloud may have accepted a launch, no later error may say that nothing was launched.
+
+use std::sync::Arc;
+
+use futures::future::join_all;
+use navarch_host::Clock;
+use navarch_proto::fleet::ProviderSpec;
+use serde_json::{Value, json};
+use tokio::{
+    io::{
+        AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _,
+        BufReader,
+    },
+    net::{TcpListener, UnixListener},
+};
+
+use super::{
+    Conclusion, Machine, Order, OrderSpec, Provider, ProviderError, aws::AwsProvider,
+    docker::DockerProvider, gcp::GcpProvider, kubernetes::KubernetesProvider,
+    lambda::LambdaProvider, registry::Environment,
+};
+
+type Response = (u16, String);
+
+fn json(status: u16, body: &Value) -> Response {
+    (status, body.to_string())
+}
+
+async fn respond(stream: impl AsyncRead + AsyncWrite + Unpin, (status, body): Response) {
+    let mut stream = BufReader::new(stream);
+    let (mut line, mut length) = (String::new(), 0);
+    while line != "\r\n" {
+        line.clear();
+        assert!(stream.read_line(&mut line).await.unwrap() > 0);
+        if let Some(value) = line.strip_prefix("content-length:") {
+            length = value.trim().parse().unwrap();
+        }
+    }
+    stream.read_exact(&mut vec![0; length]).await.unwrap();
+    let head =
+        format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}", body.len());
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+}
+
+/// Serves these responses in order, and refuses every connection after them. Returns the URL.
+async fn serve(mut responses: Vec<Response>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        let last = responses.pop().unwrap();
+        for response in responses {
+            respond(listener.accept().await.unwrap().0, response).await;
+        }
+        let (stream, _) = listener.accept().await.unwrap();
+        drop(listener);
+        respond(stream, last).await;
+    });
+    url
+}
+
+fn spec(url: &str, options: &[(&str, &str)]) -> ProviderSpec {
+    let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+    ProviderSpec {
+        url: url.to_owned(),
+        project: "p".to_owned(),
+        region: "us-east-1".to_owned(),
+        options: options.collect(),
+        ..ProviderSpec::default()
+    }
+}
+
+fn environment() -> Environment {
+    Arc::new(|name| {
+        ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].contains(&name).then(|| "example".to_owned())
+    })
+}
+
+async fn launch(
+    provider: &dyn Provider,
+    (region, zone): (&str, &str),
+) -> Result<Machine, ProviderError> {
+    let spec = OrderSpec {
+        name: "m".to_owned(),
+        instance_type: "h100-8x".to_owned(),
+        region: region.to_owned(),
+        zone: zone.to_owned(),
+        ssh_keys: vec!["key".to_owned()],
+        user_data: json!({ "arguments": ["agent"] }).to_string(),
+        ..OrderSpec::default()
+    };
+    provider.order(&Order::new("m", &spec), 1).await
+}
+
+/// Launches at Google, which accepts the insert and then responds as in `later`.
+async fn launch_at_google(token_s: u64, later: Vec<Response>) -> Result<Machine, ProviderError> {
+    let token = json(200, &json!({ "access_token": "t", "expires_in": token_s }));
+    let accepted = json(200, &json!({ "name": "op", "status": "RUNNING" }));
+    let url = serve([token, accepted].into_iter().chain(later).collect()).await;
+    let spec = spec(&url, &[("credentials", "instance"), ("metadata_url", &url)]);
+    let provider = GcpProvider::new(&spec, &environment(), ("test", &Clock::system())).unwrap();
+    launch(&provider, ("", "us-central1-a")).await
+}
+
+fn google_error(status: u16, reason: &str) -> Response {
+    json(status, &json!({ "error": { "errors": [{ "reason": reason }] } }))
+}
+
+fn failed_operation(code: &str) -> Response {
+    json(200, &json!({ "name": "op", "status": "DONE", "error": { "errors": [{ "code": code }] } }))
+}
+
+#[tokio::test]
+async fn google_errors_after_an_accepted_insert_are_ambiguous() {
+    let absent = || google_error(404, "notFound");
+    let table = [
+        ("connection refused", 3_600, vec![]),
+        ("token expired", 0, vec![(401, "{}".to_owned())]),
+        ("rate limited", 3_600, vec![google_error(403, "rateLimitExceeded"), absent()]),
+        ("forbidden", 3_600, vec![google_error(403, "forbidden"), absent()]),
+        ("unknown operation", 3_600, vec![absent(), absent()]),
+        ("failed, and not readable", 3_600, vec![failed_operation("TIMEOUT")]),
+    ];
+    join_all(table.map(async |(case, token_s, later)| {
+        let error = launch_at_google(token_s, later).await.unwrap_err();
+        assert_eq!(error.conclusion(), Conclusion::Ambiguous, "{case}: {error}");
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn a_failed_google_operation_is_final_only_without_an_instance() {
+    let running = json(200, &json!({ "name": "m", "status": "RUNNING" }));
+    let stockout = failed_operation("ZONE_RESOURCE_POOL_EXHAUSTED");
+    let (exists, absent) = tokio::join!(
+        launch_at_google(3_600, vec![failed_operation("TIMEOUT"), running]),
+        launch_at_google(3_600, vec![stockout, google_error(404, "notFound")]),
+    );
+    assert_eq!(exists.unwrap().id, "m");
+    assert!(matches!(absent, Err(ProviderError::Capacity(_))), "{absent:?}");
+}
+
+#[tokio::test]
+async fn a_timeout_status_is_ambiguous_at_every_cloud() {
+    let clock = Clock::system();
+    let caller = ("test", &clock);
+    let folder = tempfile::tempdir().unwrap();
+    for (status, is_ambiguous) in [(400, false), (408, true), (499, true)] {
+        let xml = "<Response><Errors><Error><Code>Some</Code></Error></Errors></Response>";
+        let aws = spec(&serve(vec![(status, xml.to_owned())]).await, &[]);
+        let error = json(status, &json!({ "error": { "code": "global/some" }, "message": "some" }));
+        let lambda = spec(&serve(vec![error.clone()]).await, &[]);
+        let kubeconfig = folder.path().join(status.to_string());
+        let config = json!({
+            "current-context": "a",
+            "contexts": [{ "name": "a", "context": { "cluster": "c", "user": "u" } }],
+            "clusters": [{ "name": "c", "cluster": { "server": serve(vec![error]).await } }],
+            "users": [{ "name": "u", "user": { "token": "t" } }],
+        });
+        std::fs::write(&kubeconfig, config.to_string()).unwrap();
+        let pods = spec("", &[("image", "i"), ("kubeconfig", kubeconfig.to_str().unwrap())]);
+        let providers: [Box<dyn Provider>; 3] = [
+            Box::new(AwsProvider::new(&aws, &environment(), caller).unwrap()),
+            Box::new(LambdaProvider::new(&lambda, "key".into(), caller).unwrap()),
+            Box::new(KubernetesProvider::new(&pods, &environment(), caller).unwrap()),
+        ];
+        for provider in providers {
+            let error = launch(&*provider, ("us-east-1", "")).await.unwrap_err();
+            let expected = if is_ambiguous { Conclusion::Ambiguous } else { Conclusion::Final };
+            assert_eq!(error.conclusion(), expected, "{status}: {error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_docker_daemon_that_stops_after_the_create_leaves_the_launch_ambiguous() {
+    let folder = tempfile::tempdir().unwrap();
+    let socket = folder.path().join("docker.sock");
+    let listener = UnixListener::bind(&socket).unwrap();
+    tokio::spawn(async move {
+        let version = json(200, &json!({ "ApiVersion": "1.41" }));
+        respond(listener.accept().await.unwrap().0, version).await;
+        let (create, _) = listener.accept().await.unwrap();
+        drop(listener);
+        respond(create, json(201, &json!({ "Id": "m" }))).await;
+    });
+    let spec = spec("", &[("image", "i"), ("socket", socket.to_str().unwrap())]);
+    let provider = DockerProvider::new(&spec, ("test", &Clock::system())).unwrap();
+    let error = launch(&provider, ("", "")).await.unwrap_err();
+    assert_eq!(error.conclusion(), Conclusion::Ambiguous, "{error}");
+}
