@@ -1,10 +1,11 @@
 name: image-too-slow
 description: >-
-  An image takes 12 minutes to boot, and machines are given up after 10. The pool pays for a few of them, not for one after the
-  other; once the time-out is long enough it comes up.
+  Machines take 12 minutes to boot, and `boot_timeout` is set to 10. The pool pays for a few of them, not for one after the
+  other. With the default of 45 minutes it comes up.
 duration: 5h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 1m}
+  instance_manager: {boot_timeout: 10m}
   providers: {cloud: {type: fake}}
   pools:
     training: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 2, max_nodes: 4}
@@ -15,7 +16,6 @@ timeline:
     apply:
       config:
         server: {heartbeat_interval: 30s, autoscale_interval: 1m}
-        instance_manager: {registration_timeout: 20m}
         providers: {cloud: {type: fake}}
         pools:
           training: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 2, max_nodes: 4}

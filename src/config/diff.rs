@@ -138,6 +138,7 @@ fn settings_leaves(leaves: &mut Leaves, settings: &Settings) {
         leaves.put(key.to_owned(), format_millis(millis));
     }
     for (key, millis) in [
+        ("instance_manager.boot_timeout", settings.boot_timeout_ms),
         ("instance_manager.min_ready_time", settings.min_ready_ms),
         ("instance_manager.launch_backoff", settings.launch_backoff_ms),
     ] {

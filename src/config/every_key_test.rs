@@ -41,7 +41,7 @@ server:
       headers: {Authorization: "Bearer ${SLURM_TOKEN}", X-Team: 7}
   notifications: {url_env: SLACK_URL, template: '{"text": "{{text_escaped}}"}', headers: {X-Team: gpus}, timeout: 3s}
 cluster: {replica: r1, snapshot_every: 500}
-instance_manager: {registration_timeout: 20m, stale_check_interval: 30s, retain_terminated: 48h, launch_timeout: 2m, orphan_sweep_interval: 3m, orphan_min_age: 6m, orphans: report, min_ready_time: 3m, launch_backoff: 1m}
+instance_manager: {boot_timeout: 1h, registration_timeout: 20m, stale_check_interval: 30s, retain_terminated: 48h, launch_timeout: 2m, orphan_sweep_interval: 3m, orphan_min_age: 6m, orphans: report, min_ready_time: 3m, launch_backoff: 1m}
 providers:
   zeta: {type: lambda, api_key_env: LAMBDA_API_KEY}
   alpha: {type: gcp, project: 12345, zone: us-central1-a}
@@ -118,6 +118,7 @@ fn every_key_arrives() {
         ),
         (180_000, 360_000, true)
     );
+    assert_eq!(settings.boot_timeout_ms, 3_600_000);
     assert_eq!((settings.min_ready_ms, settings.launch_backoff_ms), (180_000, 60_000));
     assert_eq!(settings.max_heartbeats_per_second, 500);
     assert_eq!(

@@ -25,7 +25,8 @@ pub(crate) const SERVER_KEYS: [&str; 20] = [
     "secrets",
 ];
 
-pub(crate) const MANAGER_KEYS: [&str; 9] = [
+pub(crate) const MANAGER_KEYS: [&str; 10] = [
+    "boot_timeout",
     "registration_timeout",
     "stale_check_interval",
     "retain_terminated",
@@ -64,6 +65,8 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         health_check_interval_ms: period(server, "health_check_interval").unwrap_or(MINUTE_MS),
         autoscale_interval_ms: period(server, "autoscale_interval").unwrap_or(30 * SECOND_MS),
         enabled_health_checks: health_checks(server),
+        // Only a file that sets it needs level 2.
+        boot_timeout_ms: period(manager, "boot_timeout").unwrap_or(0),
         registration_timeout_ms: period(manager, "registration_timeout").unwrap_or(10 * MINUTE_MS),
         stale_check_interval_ms: period(manager, "stale_check_interval").unwrap_or(MINUTE_MS),
         retain_terminated_ms: manager

@@ -102,11 +102,17 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .telling(unresolved_orders.clone()),
         ),
         Box::new(scaling::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
-        Box::new(scaling::scale_down::ScaleDown::new(Arc::clone(liveness)).asking(schedulers)),
+        Box::new(
+            scaling::scale_down::ScaleDown::new(Arc::clone(liveness)).asking(schedulers.clone()),
+        ),
         Box::new(cleanup::terminator::Terminator::new(Arc::clone(providers))),
         Box::new(
-            provisioning::stale_instances::StaleInstances::new(Arc::clone(liveness))
-                .aware_of(set_ups),
+            provisioning::stale_instances::StaleInstances::new(
+                Arc::clone(liveness),
+                Arc::clone(providers),
+            )
+            .aware_of(set_ups)
+            .asking(schedulers.clone()),
         ),
         Box::new(breaker::breaker_controller::Breaker::new(
             Arc::clone(liveness),
@@ -118,14 +124,16 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         )),
         Box::new(
             replacement::replacer::Replacer::new(Arc::clone(providers), Arc::clone(liveness))
-                .aware_of(missing_instances.clone()),
+                .aware_of(missing_instances.clone())
+                .asking(schedulers.clone()),
         ),
         Box::new(replacement::host_repairs::HostRepairs::new(Arc::clone(providers))),
         Box::new(replacement::restarter::Restarter::new(Arc::clone(providers))),
         Box::new(
             cleanup::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
                 .told_by(unresolved_orders)
-                .telling(missing_instances),
+                .telling(missing_instances)
+                .asking(schedulers.clone()),
         ),
         Box::new(notify::drainer::Drainer::new(Arc::clone(notifiers), busy_keys.clone())),
         Box::new(notify::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys)),
@@ -136,7 +144,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(breaker::digest::Digest::new(Arc::clone(liveness))),
         Box::new(cleanup::retention::Retention),
         Box::new(level::Level),
-        Box::new(notify::alerts::Alerts::default()),
+        Box::new(notify::alerts::Alerts::default().with_source(Box::new(schedulers))),
         Box::new(scaling::retirement::Retirement::default()),
         Box::new(cleanup::adopter::Adopter::new(Arc::clone(providers))),
     ];

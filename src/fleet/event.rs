@@ -106,6 +106,8 @@ event_kinds! {
     InstanceRequested = "instance-requested";
     /// A provider sold a machine.
     InstanceBought = "instance-bought";
+    /// A provider reported a machine as running, and its agent had not registered yet.
+    InstanceBooted = "instance-booted";
     /// An instance's node registered.
     InstanceRunning = "instance-running";
     /// An order or a machine failed.

@@ -12,8 +12,24 @@ use crate::{
 };
 
 const HOUR_MS: u64 = 3_600_000;
+/// How long a flex-start machine can be `PENDING` before it boots. Source: "About Flex-start VMs", Compute Engine.
+const FLEX_START_QUEUE_MS: u64 = 2 * HOUR_MS;
 
 impl FleetState {
+    /// How long the provider may take from the launch of an instance until it reports the machine as running, in milliseconds.
+    pub fn boot_timeout_ms(&self, instance: &Instance) -> u64 {
+        let entries =
+            self.pool_spec(instance.pool.as_str()).map_or(&[][..], |pool| &pool.providers);
+        let may_queue = entries
+            .iter()
+            .any(|entry| entry.name == instance.provider.as_str() && entry.market == "flex");
+        self.settings.boot_timeout_ms.saturating_add(if may_queue {
+            FLEX_START_QUEUE_MS
+        } else {
+            0
+        })
+    }
+
     /// What went wrong with the machines that a pool ordered last in a place; none: one served.
     pub fn launch_failures(&self, pool: &str, place: &LaunchPlace) -> Option<&LaunchFailures> {
         self.pool(pool)?.launch_failures.iter().find(|failures| failures.place == *place)

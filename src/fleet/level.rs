@@ -27,6 +27,7 @@ pub fn required_level(kind: &Kind) -> u32 {
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
         Kind::PausePool(pause) => u32::from(pause.until_ms != 0 || pause.pool_revision != 0),
         Kind::ScalePool(scale) => u32::from(!scale.reason.is_empty()),
+        Kind::ApplyFleetSpec(apply) if sets_boot_timeout(apply) => 2,
         Kind::ApplyFleetSpec(apply) => u32::from(is_new(apply)),
         Kind::RecordPurchase(purchase) => {
             u32::from(purchase.gpu_count > 0 || purchase.created_ms > 0)
@@ -86,6 +87,7 @@ pub fn required_level(kind: &Kind) -> u32 {
         | Kind::HoldScaleDown(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
+        Kind::RecordBoot(_) => 2,
     }
 }
 
@@ -106,6 +108,11 @@ fn names_action(verdict: &RecordVerdict) -> bool {
     verdict.deciding_event.iter().chain(others).any(|event| {
         !event.action.is_empty() || !event.requested_by.is_empty() || event.leaves_at.is_some()
     })
+}
+
+fn sets_boot_timeout(apply: &ApplyFleetSpec) -> bool {
+    let settings = apply.spec.as_ref().and_then(|spec| spec.settings.as_ref());
+    settings.is_some_and(|settings| settings.boot_timeout_ms > 0)
 }
 
 /// Whether a configuration says what the first release does not know.

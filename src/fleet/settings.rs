@@ -8,6 +8,8 @@ pub(crate) fn default_settings() -> Settings {
         health_check_interval_ms: 60_000,
         autoscale_interval_ms: 30_000,
         enabled_health_checks: ["boot", "nvml", "xid"].map(str::to_owned).to_vec(),
+        // Eight H100 take up to 25 minutes at Lambda. Source: github.com/dstackai/dstack, issue 2342.
+        boot_timeout_ms: 2_700_000,
         registration_timeout_ms: 600_000,
         stale_check_interval_ms: 60_000,
         retain_terminated_ms: 86_400_000,
@@ -54,6 +56,11 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         ),
         autoscale_interval_ms: or(given.autoscale_interval_ms, default.autoscale_interval_ms),
         enabled_health_checks: given.enabled_health_checks.clone(),
+        // Before this setting existed, operators raised the registration timeout for slow boots.
+        boot_timeout_ms: or(
+            given.boot_timeout_ms,
+            default.boot_timeout_ms.max(registration_timeout_ms),
+        ),
         registration_timeout_ms,
         stale_check_interval_ms: or(given.stale_check_interval_ms, default.stale_check_interval_ms),
         retain_terminated_ms: or(given.retain_terminated_ms, default.retain_terminated_ms),

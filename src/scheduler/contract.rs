@@ -93,6 +93,8 @@ pub struct SchedulerNode {
     pub labels: BTreeMap<String, String>,
     /// A machine stands behind it. Otherwise it is a place for one that may come.
     pub is_there: bool,
+    /// The scheduler's own daemon on the machine (kubelet, slurmd) responds, so the machine is alive.
+    pub is_responding: bool,
     /// Its machine joined by itself, so that the node may be removed with it. False: it stands in a file of the scheduler.
     pub is_dynamic: bool,
     /// Why we have it take no work; none: we do not.

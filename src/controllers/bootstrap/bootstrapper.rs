@@ -16,7 +16,7 @@ use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 
 use super::{
     access::SshAccess,
-    set_up::{Outcome, SetUp, Step, Visit},
+    set_up::{BootLimit, Outcome, SetUp, Step, Visit},
     set_ups::{Progress, SetUps},
     ssh::Session,
 };
@@ -80,7 +80,8 @@ impl Bootstrapper {
     }
 
     /// Takes up new machines, and lets go of those that are gone. One whose agent has registered goes on to its last command.
-    async fn take_up(&mut self, fleet: &FleetState, now: Instant, report: &mut Report) {
+    async fn take_up(&mut self, leader: &LeaderSession, report: &mut Report) {
+        let (fleet, now) = (&*leader.view().fleet, leader.store().clock().now());
         let is_open = |id: &InstanceId| {
             fleet.instance(id.as_str()).is_some_and(|one| {
                 matches!(one.state, InstanceState::PendingRegistration | InstanceState::Running)
@@ -109,7 +110,11 @@ impl Bootstrapper {
                     Progress::Held(fault.clone())
                 }
                 None => {
-                    entry.insert(SetUp::new(Arc::clone(instance), bootstrap.clone(), now));
+                    let length = Duration::from_millis(fleet.boot_timeout_ms(instance));
+                    let age_ms = leader.now_ms().saturating_sub(instance.state_since.as_ms());
+                    let ends = now + length.saturating_sub(Duration::from_millis(age_ms));
+                    let limit = BootLimit { length, ends };
+                    entry.insert(SetUp::new(Arc::clone(instance), bootstrap.clone(), limit, now));
                     Progress::UnderWay
                 }
             };
@@ -281,7 +286,7 @@ impl Controller for Bootstrapper {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let clock = leader.store().clock().clone();
-        self.take_up(&leader.view().fleet, clock.now(), &mut report).await;
+        self.take_up(leader, &mut report).await;
         let until = clock.now() + PATIENCE;
         loop {
             self.begin(leader, &leader.view().fleet, clock.now());

@@ -107,6 +107,12 @@ impl Scene {
         Self { world, machines, set_ups, bootstrapper }
     }
 
+    fn stale_instances(&self) -> StaleInstances {
+        let TestFleet { liveness, providers, .. } = &self.world;
+        StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
+            .aware_of(self.set_ups.clone())
+    }
+
     fn pass(&mut self) -> Report {
         self.world.reconcile(&mut self.bootstrapper)
     }
@@ -273,13 +279,16 @@ async fn a_pool_without_a_key_is_held_and_says_why() {
     scene.world.bought("i1", "a");
     assert_eq!(scene.pass().failed, 1);
     assert_eq!(scene.machines.take(), [""; 0]);
+    let mut stale = scene.stale_instances();
+    scene.world.advance(60).await;
+    assert_eq!(scene.world.reconcile(&mut stale).steps, 0);
     scene.world.advance(600).await;
-    let mut stale =
-        StaleInstances::new(Arc::clone(&scene.world.liveness)).aware_of(scene.set_ups.clone());
     assert_eq!(scene.world.reconcile(&mut stale).steps, 1);
     assert_eq!(
         scene.state("i1"),
-        format!("failed: no agent registered within 600 s of the purchase; {fault}")
+        format!(
+            "failed: no agent registered within 600 s of cloud reporting it as running; {fault}"
+        )
     );
 }
 
@@ -290,8 +299,7 @@ async fn the_wait_for_an_agent_begins_after_the_last_command() {
     scene.machines.answer((0..112).map(|_| lost()));
     scene.world.bought("i1", "a");
     scene.run(560).await;
-    let mut stale =
-        StaleInstances::new(Arc::clone(&scene.world.liveness)).aware_of(scene.set_ups.clone());
+    let mut stale = scene.stale_instances();
     scene.world.advance(50).await;
     assert_eq!(scene.world.reconcile(&mut stale).steps, 0, "it is being set up");
     scene.pass();
@@ -318,4 +326,22 @@ async fn simulated_machines_are_left_alone() {
     scene.run(3).await;
     assert_eq!(scene.world.cloud().take_calls(), Vec::<Call>::new());
     assert_eq!(scene.machines.take(), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn set_up_timeouts_do_not_run_while_the_machine_boots() {
+    let booting = Some(crate::provider::MachineState::Provisioning);
+    // With and without an address: some clouds assign it before the boot ends.
+    for address in ["10.0.0.1", ""] {
+        let mut scene = Scene::new(&["one"]);
+        scene.world.cloud().tell_address(address);
+        scene.world.cloud().answer_sights([booting; 999]);
+        scene.machines.answer((0..999).map(|_| lost()));
+        scene.world.bought("i1", "a");
+        scene.run(2_690).await;
+        assert!(scene.state("i1").starts_with("pending"), "{}", scene.state("i1"));
+        scene.run(20).await;
+        let state = scene.state("i1");
+        assert!(state.starts_with("failed: cloud still reports it as booting 2700 s"), "{state}");
+    }
 }

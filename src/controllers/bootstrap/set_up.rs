@@ -7,10 +7,11 @@ use navarch_proto::fleet::Bootstrap;
 use super::{
     access::SshAccess,
     script::{self, Command, Ended},
+    set_ups::still_booting,
     ssh::{Session, Target},
     told::{last_lines, program},
 };
-use crate::provider::{Machine, ProviderError};
+use crate::provider::{Machine, MachineState, ProviderError};
 
 /// Between two looks for an address, and between two attempts to reach a machine.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
@@ -30,6 +31,9 @@ pub(super) struct SetUp {
     address: Option<(String, u16)>,
     /// Since when the machine has no address, or has let nobody in.
     silent_since: Instant,
+    /// Whether the provider last reported the machine as booting. The waits for an address and for SSH start after that.
+    is_booting: bool,
+    boot_limit: BootLimit,
     /// It has let us in before.
     is_known: bool,
     /// Commands that ended well.
@@ -38,6 +42,13 @@ pub(super) struct SetUp {
     failures: u32,
     losses: u32,
     pub(super) not_before: Instant,
+}
+
+/// How long a machine may boot in all, and when that time ends.
+#[derive(Clone, Copy)]
+pub(super) struct BootLimit {
+    pub(super) length: Duration,
+    pub(super) ends: Instant,
 }
 
 /// What is to be done next for a machine.
@@ -71,12 +82,19 @@ pub(super) enum Outcome {
 }
 
 impl SetUp {
-    pub(super) fn new(instance: Arc<Instance>, bootstrap: Bootstrap, now: Instant) -> Self {
+    pub(super) fn new(
+        instance: Arc<Instance>,
+        bootstrap: Bootstrap,
+        boot_limit: BootLimit,
+        now: Instant,
+    ) -> Self {
         Self {
             instance,
             bootstrap,
             address: None,
             silent_since: now,
+            is_booting: false,
+            boot_limit,
             is_known: false,
             done: 0,
             failures: 0,
@@ -120,6 +138,19 @@ impl SetUp {
         now: Instant,
     ) -> Outcome {
         self.not_before = now + LOOK_AGAIN;
+        if self.is_booting {
+            self.silent_since = now;
+        }
+        if let Ok(machine) = &answer {
+            self.is_booting =
+                machine.as_ref().is_some_and(|one| one.state == MachineState::Provisioning);
+        }
+        if self.is_booting && now >= self.boot_limit.ends {
+            return Outcome::Failed(still_booting(
+                &self.instance,
+                self.boot_limit.length.as_secs(),
+            ));
+        }
         let why = match answer {
             Ok(Some(Machine { ip: Some(ip), ssh_port, state, .. })) if !ip.is_empty() => {
                 if state.is_live() && is_address(&ip) {
@@ -134,7 +165,7 @@ impl SetUp {
             Err(error) => error.to_string(),
         };
         let limit = Duration::from_millis(self.bootstrap.ip_wait_timeout_ms);
-        if now.since(self.silent_since) < limit {
+        if self.is_booting || now.since(self.silent_since) < limit {
             return Outcome::GoesOn(String::new());
         }
         let provider = &self.instance.provider;
@@ -186,6 +217,11 @@ impl SetUp {
                 true => Outcome::Again(self.tell("lost its connection", why)),
                 false => Outcome::Failed(self.tell(&how, why)),
             };
+        }
+        if self.is_booting && !self.is_known {
+            // The next step asks the provider whether the boot is over.
+            self.address = None;
+            return Outcome::GoesOn(format!("it is still booting: {why}"));
         }
         if now.since(self.silent_since) < self.ssh_timeout() {
             return Outcome::GoesOn(format!("no SSH session yet: {why}"));

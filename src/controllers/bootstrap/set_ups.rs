@@ -12,7 +12,7 @@ pub(in crate::controllers) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress
 
 /// How far a machine is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Progress {
+pub(in crate::controllers) enum Progress {
     /// It has limits of its own, after which the machine is failed.
     UnderWay,
     /// All commands have ended well, the last one at this time, in milliseconds of `LogTime`.
@@ -39,28 +39,20 @@ impl SetUps {
         }
     }
 
-    /// From when on a machine's agent is waited for, in milliseconds of `LogTime`; none: its set-up is under way.
-    pub(in crate::controllers) fn waits_since_ms(&self, instance: &Instance) -> Option<u64> {
-        let bought_ms = instance.state_since.as_ms();
-        match self.lock().get(&instance.id) {
-            Some(Progress::UnderWay) => None,
-            Some(Progress::Done { at_ms }) => Some(bought_ms.max(*at_ms)),
-            Some(Progress::Held(_)) | None => Some(bought_ms),
-        }
-    }
-
-    /// What the wait for an agent followed, for a person.
-    pub(in crate::controllers) fn waited_after(&self, id: &InstanceId) -> String {
-        match self.lock().get(id) {
-            Some(Progress::Done { .. }) => {
-                "its last set-up command, which should start the agent".to_owned()
-            }
-            Some(Progress::Held(reason)) => format!("the purchase; {reason}"),
-            Some(Progress::UnderWay) | None => "the purchase".to_owned(),
-        }
+    /// How far a machine's set-up is; none: it has none, or it has not begun.
+    pub(in crate::controllers) fn progress(&self, id: &InstanceId) -> Option<Progress> {
+        self.lock().get(id).cloned()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, Progress>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The reason for failing an instance that has reached its boot timeout.
+pub(in crate::controllers) fn still_booting(instance: &Instance, limit_s: u64) -> String {
+    format!(
+        "{} still reports it as booting {limit_s} s after the launch; if this type needs longer, raise instance_manager.boot_timeout",
+        instance.provider
+    )
 }

@@ -1,10 +1,11 @@
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_fleet::{FleetState, InstanceState};
 use navarch_proto::fleet::{AdoptMachine, proposal::Kind};
 
+use super::ownership::launched_by_another;
 use crate::controllers::Providers;
 use crate::{
     leader::{Controller, LeaderSession, Report},
@@ -48,6 +49,26 @@ impl Adopter {
         };
         Listing { provider: name.to_owned(), machines }
     }
+}
+
+/// Leaves each machine to the provider that launched it, unless that one's listing is complete and lacks it.
+fn without_duplicates(fleet: &FleetState, mut listings: Vec<Listing>) -> Vec<Listing> {
+    let (mut failed, mut listed) = (BTreeSet::new(), BTreeSet::new());
+    for Listing { provider, machines } in &listings {
+        match machines {
+            Ok(all) => listed.extend(all.iter().map(|one| (provider.clone(), one.id.clone()))),
+            Err(_) => drop(failed.insert(provider.clone())),
+        }
+    }
+    for Listing { provider, machines } in &mut listings {
+        let Ok(machines) = machines else { continue };
+        machines.retain(|machine| {
+            launched_by_another(fleet, provider, machine).is_none_or(|owner| {
+                !failed.contains(owner) && !listed.contains(&(owner.to_owned(), machine.id.clone()))
+            })
+        });
+    }
+    listings
 }
 
 /// What becomes of one machine that bears our label.
@@ -119,7 +140,7 @@ impl Controller for Adopter {
         let listings = self.list(&before).await;
         let fleet = leader.view().fleet;
         let mut seen = 0_usize;
-        for Listing { provider, machines } in listings {
+        for Listing { provider, machines } in without_duplicates(&fleet, listings) {
             let machines = match machines {
                 Ok(machines) => machines,
                 Err(reason) => {

@@ -131,3 +131,13 @@ fn only_these_work_while_a_restored_fleet_stands_still() {
         ["drainer", "announcer", "observation", "digest", "retention", "alerts", "adopter"];
     assert_eq!(working, expected);
 }
+
+#[tokio::test]
+async fn a_machine_that_two_providers_list_is_adopted_by_the_one_that_launched_it() {
+    let (world, mut adopter) = restored();
+    let mut listed = machine("m-i9", "i9", "running");
+    listed.labels.insert(labels::PROVIDER.to_owned(), "other".to_owned());
+    world.clouds.values().for_each(|cloud| cloud.list_from_now(vec![listed.clone()]));
+    assert_eq!(world.reconcile(&mut adopter).steps, 1);
+    assert_eq!(world.instance("i9").provider.as_str(), "other");
+}

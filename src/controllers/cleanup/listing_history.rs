@@ -7,6 +7,7 @@ use std::{
 use navarch_fleet::{FleetState, Instance, InstanceState, LogTime};
 use navarch_host::Instant;
 
+use super::ownership::is_recorded_elsewhere;
 use crate::controllers::provisioning::unresolved_orders::UnresolvedOrders;
 use crate::provider::{Machine, MachineState, labels};
 
@@ -31,8 +32,10 @@ pub(in crate::controllers) struct ListingHistory {
 /// What should be done after a listing.
 #[derive(Debug, Default, PartialEq)]
 pub(in crate::controllers) struct Findings {
-    /// Listed machines with the id of their record: they answer an order, or turned up late.
+    /// Listed machines with the id of the open launch request that they answer.
     pub(in crate::controllers) answers: Vec<(String, Machine)>,
+    /// Machines that two listings show although their record is closed, with its id.
+    pub(in crate::controllers) late: Vec<(String, Machine)>,
     /// Machines that no record explains, seen twice and old enough.
     pub(in crate::controllers) orphans: Vec<Machine>,
     /// Records whose machine two listings lack.
@@ -65,13 +68,18 @@ impl ListingHistory {
         !(self.unexplained.is_empty() && self.absent.is_empty() && self.unanswered.is_empty())
     }
 
+    /// Whether the last listing showed a machine with this id that no record explains.
+    pub(super) fn has_unexplained(&self, machine_id: &str) -> bool {
+        self.unexplained.contains_key(machine_id)
+    }
+
     /// The ids of the records whose machine the last listing lacked.
     pub(in crate::controllers) fn absent(&self) -> impl Iterator<Item = String> {
         self.absent.keys().cloned()
     }
 
-    /// The orders of `provider` that have been in doubt for longer than the launch time-out and that two complete
-    /// listings do not show. Only for one that forgets orders: of any other the answer comes in the end.
+    /// The launch requests of `provider` that two complete listings do not show, and that are unneeded or have been in doubt for
+    /// longer than the launch timeout.
     pub(in crate::controllers) fn unanswered(
         &mut self,
         (fleet, unresolved_orders): (&FleetState, &UnresolvedOrders),
@@ -84,7 +92,9 @@ impl ListingHistory {
         let timeout_ms = fleet.settings().launch_timeout_ms;
         let is_late = |instance: &Instance| {
             let since = unresolved_orders.since(fleet, instance);
-            since.is_some_and(|since| since.plus_ms(timeout_ms) <= log_now)
+            since.is_some_and(|since| {
+                since.plus_ms(timeout_ms) <= log_now || unresolved_orders.is_unneeded(&instance.id)
+            })
         };
         let open = fleet.instances_in_state(InstanceState::Provisioning).filter(|instance| {
             instance.provider.as_str() == provider
@@ -136,7 +146,7 @@ impl ListingHistory {
                 continue;
             }
             match late {
-                Some(id) => findings.answers.push((id, machine.clone())),
+                Some(id) => findings.late.push((id, machine.clone())),
                 None if is_old(fleet, machine, (now, first), wall_ms) => {
                     findings.orphans.push(machine.clone());
                 }
@@ -264,7 +274,12 @@ fn fit(fleet: &FleetState, provider: &str, machine: &Machine) -> Fit {
         return Fit::Explained;
     }
     let labelled = machine.labels.get(labels::INSTANCE).and_then(|id| fleet.instance(id));
-    match labelled.filter(|instance| instance.provider.as_str() == provider).or(by_ref) {
+    let labelled = labelled.filter(|instance| instance.provider.as_str() == provider);
+    let is_awaited = labelled.is_some_and(|one| one.state == InstanceState::Provisioning);
+    if !is_awaited && is_recorded_elsewhere(fleet, provider, machine) {
+        return Fit::Explained;
+    }
+    match labelled.or(by_ref) {
         // It has another machine, and one order is one machine.
         Some(instance) if has_another(instance, machine) => Fit::Orphan,
         Some(instance) if instance.may_have_machine() => {

@@ -7,48 +7,45 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures::{
-    FutureExt as _, StreamExt as _, future::BoxFuture, future::join_all, stream::FuturesUnordered,
-};
-use navarch_fleet::{FleetState, Instance, LogTime};
+use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use navarch_fleet::{FleetState, Instance, LogTime, NodeId, SchedulingState};
 use navarch_host::Instant;
-use navarch_proto::fleet::{FailInstance, FailureKind, RecordOrphan, StandDown, proposal::Kind};
+use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
 
 use crate::controllers::{
     Providers,
-    breaker::breaker_check::BreakerCheck,
     breaker::missing_instances::MissingInstances,
-    cleanup::listing_history::{Absence, Findings, ListingHistory},
+    cleanup::disposal::{Disposal, Obstacle, record},
+    cleanup::listing_history::{Findings, ListingHistory},
+    cleanup::ownership::{label, launched_by_another},
     provisioning::unresolved_orders::UnresolvedOrders,
     provisioning::{order_answer, shortage},
+    scheduling::schedulers::Schedulers,
 };
 use crate::{
     leader::{Controller, LeaderSession, Report},
-    liveness::{self, Liveness},
-    provider::{Machine, MachineState, ProviderError, labels, observes},
+    liveness::Liveness,
+    provider::{Machine, ProviderError, labels, observes},
 };
 
 const NAME: &str = "orphans";
 /// How often it looks whether a listing is due.
 const PERIOD: Duration = Duration::from_secs(5);
 /// How long one pass waits for listings; later ones are taken up by the next pass.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 /// Where a listing raised a suspicion, the next one follows sooner than the configured interval: it must be more
 /// than 60 s younger to count.
 const LOOK_AGAIN: Duration = Duration::from_secs(65);
-/// Machines that the provider is asked about by name after one listing; the rest is asked about after the next.
-const LOOKS_AT_ONCE: usize = 32;
-/// The label of a pool that a machine without one is put under.
-const NO_POOL: &str = "orphans";
 
 type Listed = (String, Result<Vec<Machine>, ProviderError>);
 
 /// Gives back machines of ours that no record explains, and fails records whose machine is gone.
 pub(in crate::controllers) struct Orphans {
-    liveness: Arc<Liveness>,
-    providers: Arc<Providers>,
+    pub(super) liveness: Arc<Liveness>,
+    pub(super) providers: Arc<Providers>,
     unresolved_orders: UnresolvedOrders,
-    missing_instances: MissingInstances,
+    pub(super) missing_instances: MissingInstances,
+    schedulers: Schedulers,
     /// Listings under way; they outlive the pass that began them.
     under_way: FuturesUnordered<BoxFuture<'static, Listed>>,
     asking: BTreeSet<String>,
@@ -63,6 +60,33 @@ struct Known {
     next: Option<Instant>,
     /// Orphans that were told of and are left as they are.
     reported: BTreeSet<String>,
+    /// Nodes whose machines are terminated after their drain.
+    draining: Vec<NodeId>,
+    /// Which machine of the last listing is not terminated yet, and why.
+    kept: Option<String>,
+}
+
+impl Known {
+    /// A listing is due at its time, and when a drain that it started has ended.
+    fn is_due(&self, fleet: &FleetState, now: Instant) -> bool {
+        let mut nodes = self.draining.iter().filter_map(|id| fleet.node(id.as_str()));
+        self.next.is_none_or(|next| next <= now)
+            || nodes.any(|node| matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained))
+    }
+
+    /// Notes why a machine is not terminated yet. Returns the step that starts its drain, if that is next.
+    fn wait(&mut self, machine: &Machine, obstacle: Obstacle) -> Option<Kind> {
+        let (why, step) = match obstacle {
+            Obstacle::Kept(why) => (why, None),
+            Obstacle::Drain(node, step) => {
+                let why = format!("its node {node} is draining");
+                self.draining.push(node);
+                (why, step.map(|step| *step))
+            }
+        };
+        self.kept = Some(format!("orphaned machine {} is not terminated yet: {why}", machine.id));
+        step
+    }
 }
 
 impl Orphans {
@@ -72,6 +96,7 @@ impl Orphans {
             providers,
             unresolved_orders: UnresolvedOrders::default(),
             missing_instances: MissingInstances::default(),
+            schedulers: Schedulers::default(),
             under_way: FuturesUnordered::new(),
             asking: BTreeSet::new(),
             known: BTreeMap::new(),
@@ -88,6 +113,11 @@ impl Orphans {
         Self { missing_instances, ..self }
     }
 
+    /// The same, which keeps machines on which a scheduler runs work.
+    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+        Self { schedulers, ..self }
+    }
+
     /// Begins the listings that are due.
     fn begin(&mut self, fleet: &FleetState, now: Instant, report: &mut Report) {
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.providers);
@@ -95,9 +125,10 @@ impl Orphans {
         self.missing_instances.retain(|name| specs.iter().any(|spec| spec.name == name));
         for spec in specs {
             let known = self.known.entry(spec.name.clone()).or_default();
-            if known.next.is_some_and(|next| next > now) || self.asking.contains(&spec.name) {
+            if !known.is_due(fleet, now) || self.asking.contains(&spec.name) {
                 continue;
             }
+            (known.draining, known.kept) = (Vec::new(), None);
             match self.providers.list(fleet, &spec.name) {
                 Ok(listing) => {
                     let name = spec.name.clone();
@@ -145,15 +176,18 @@ impl Orphans {
         let times = (now, LogTime::from_ms(leader.now_ms()));
         let orders = (&*fleet, &self.unresolved_orders);
         let mut given_up = known.listing_history.unanswered(orders, &name, &machines, times);
-        // Another provider is asked again under the same key, until it answers: unless it refuses to.
-        given_up.retain(|order| forgets || self.unresolved_orders.is_refused(&order.id));
+        // Any other request is sent again under the same key until the provider answers.
+        let unresolved = &self.unresolved_orders;
+        given_up.retain(|order| {
+            forgets || unresolved.is_refused(&order.id) || unresolved.is_unneeded(&order.id)
+        });
         known.next = Some(
             now + if known.listing_history.suspects() { LOOK_AGAIN } else { interval(&fleet) },
         );
         if let Some(mass) = &findings.mass_absence {
             report.fail(format!("{name}: {mass}"));
         }
-        let given_up: Vec<_> = given_up.iter().map(|one| unanswered(&fleet, one)).collect();
+        let given_up: Vec<_> = given_up.iter().map(|one| unanswered(one)).collect();
         if leader.carry_out(given_up, report).await.is_continue() {
             self.act(leader, &name, findings, report).await;
         }
@@ -173,17 +207,8 @@ impl Orphans {
                 steps.extend(order_answer::bought(&fleet, instance, machine));
             }
         }
-        let report_only =
-            fleet.settings().orphans_report_only || fleet.provider_spec(name).is_some_and(observes);
-        let wall_ms = leader.store().clock().wall_ms();
-        let Some(known) = self.known.get_mut(name) else { return };
-        for machine in findings.orphans {
-            if !report_only || known.reported.insert(machine.id.clone()) {
-                let free = free_id(&fleet, &machine).map(ToOwned::to_owned);
-                let chance = self.providers.chance();
-                let id = free.unwrap_or_else(|| shortage::new_instance_id(wall_ms, chance));
-                steps.push(record(name, &machine, (report_only, id)));
-            }
+        if !(findings.late.is_empty() && findings.orphans.is_empty()) {
+            steps.extend(self.dispose(leader, name, findings.late, findings.orphans));
         }
         if leader.carry_out(steps, report).await.is_break() {
             return;
@@ -191,67 +216,48 @@ impl Orphans {
         self.fail_vanished(leader, name, findings.absent, report).await;
     }
 
-    /// A machine that two listings do not show is gone once the provider says so of it by name, and its agent is
-    /// silent. Breakers stop this as long as it is in doubt.
-    async fn fail_vanished(
+    /// Plans the termination of machines whose record is closed, and of those without one.
+    fn dispose(
         &mut self,
         leader: &LeaderSession,
         name: &str,
-        absent: Vec<Absence>,
-        report: &mut Report,
-    ) {
+        late: Vec<(String, Machine)>,
+        mut orphans: Vec<Machine>,
+    ) -> Vec<Kind> {
         let fleet = leader.view().fleet;
-        let Ok(provider) = self.providers.get(&fleet, name) else { return };
-        let absent = &absent[..absent.len().min(LOOKS_AT_ONCE)];
-        let sights = absent.iter().map(async |Absence { instance, .. }| {
-            let reference = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
-            provider.heed(provider.acquire().await.get(reference).await)
+        // The provider that launched a machine decides about it, by its own mode, if it lists the machine too.
+        orphans.retain(|machine| {
+            let owner =
+                launched_by_another(&fleet, name, machine).and_then(|one| self.known.get(one));
+            !owner.is_some_and(|owner| owner.listing_history.has_unexplained(&machine.id))
         });
-        let clock = leader.store().clock();
-        let Ok(sights) = clock.timeout(PATIENCE, join_all(sights)).await else {
-            return report.fail(format!("{name} does not say whether machines are gone"));
-        };
-        let (mut steps, mut stopped) = (Vec::new(), 0);
-        let fleet = leader.view().fleet;
-        let breaker_check =
-            BreakerCheck::new(&fleet, (&self.liveness, &self.missing_instances), leader.now_ms());
-        for (Absence { instance, lasting }, sight) in absent.iter().zip(sights) {
-            let ended = match sight {
-                Ok(Some(machine)) if machine.state != MachineState::Terminated => continue,
-                Ok(machine) => machine,
-                Err(error) => {
-                    report.fail(format!("looking for {}: {error}", instance.id));
-                    continue;
-                }
-            };
-            let is_certain = fleet.level() > 0 && (ended.is_some() || *lasting);
-            if self.beats(&fleet, instance, leader.now_ms()) {
-                continue;
-            }
-            if !is_certain && breaker_check.is_stopped(instance) {
-                stopped += 1;
-            } else {
-                steps.push(gone(instance, is_certain, ended.as_ref()));
+        let Some(known) = self.known.get_mut(name) else { return Vec::new() };
+        let disposal = Disposal::new(&fleet, &self.schedulers, leader.now_ms());
+        let is_observed = fleet.provider_spec(name).is_some_and(observes);
+        let mut steps = Vec::new();
+        for (id, machine) in late {
+            let Some(instance) = fleet.instance(&id) else { continue };
+            match disposal.obstacle(&machine) {
+                None => steps.extend(order_answer::bought(&fleet, instance, machine)),
+                Some(_) if is_observed => {}
+                Some(obstacle) => steps.extend(known.wait(&machine, obstacle)),
             }
         }
-        if stopped > 0 {
-            report.summary = format!(
-                "{stopped} machines of {name} are gone, and breakers stop their replacement"
-            );
+        let wall_ms = leader.store().clock().wall_ms();
+        for machine in orphans {
+            let report_only = is_observed
+                || fleet.settings().orphans_report_only
+                || launched_by_another(&fleet, name, &machine).is_some();
+            if !report_only && let Some(obstacle) = disposal.obstacle(&machine) {
+                steps.extend(known.wait(&machine, obstacle));
+            } else if !report_only || known.reported.insert(machine.id.clone()) {
+                let free = free_id(&fleet, &machine).map(ToOwned::to_owned);
+                let chance = self.providers.chance();
+                let id = free.unwrap_or_else(|| shortage::new_instance_id(wall_ms, chance));
+                steps.push(record(name, &machine, id, report_only));
+            }
         }
-        let _ = leader.carry_out(steps, report).await;
-    }
-
-    fn beats(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
-        let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return false };
-        let told_ms = self.liveness.of(node.number).told_interval_ms;
-        let timeout_ms = liveness::timeout_ms(fleet.settings(), told_ms);
-        let heard_ms = self
-            .liveness
-            .last_seen_ms(fleet, node.number)
-            .max(node.registered_at.as_ms())
-            .max(self.liveness.session_opened_ms());
-        heard_ms.saturating_add(timeout_ms) > now_ms
+        steps
     }
 }
 
@@ -273,60 +279,12 @@ fn free_id<'a>(fleet: &FleetState, machine: &'a Machine) -> Option<&'a str> {
     label(machine, labels::INSTANCE).filter(|id| fleet.instance(id).is_none())
 }
 
-fn label<'a>(machine: &'a Machine, key: &str) -> Option<&'a str> {
-    machine.labels.get(key).map(String::as_str).filter(|text| !text.is_empty())
-}
-
-fn record(provider: &str, machine: &Machine, (report_only, instance_id): (bool, String)) -> Kind {
-    let named = label(machine, labels::INSTANCE).unwrap_or("none");
-    Kind::RecordOrphan(RecordOrphan {
-        instance_id,
-        pool: label(machine, labels::POOL).unwrap_or(NO_POOL).to_owned(),
-        provider: provider.to_owned(),
-        provider_ref: machine.id.clone(),
-        region: machine.region.clone(),
-        zone: machine.zone.clone(),
-        instance_type: machine.instance_type.clone(),
-        reason: format!(
-            "machine {} of {provider} bears this cluster's tag, and no record explains it (its \
-             order: {named})",
-            machine.id
-        ),
-        report_only,
-    })
-}
-
-fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind {
-    let provider = &instance.provider;
-    let machine = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
-    let reason = if ended.is_some() {
-        format!("provider {provider} says that its machine {machine} has ended")
-    } else {
-        format!(
-            "provider {provider} no longer has its machine {machine}: two listings lack it, and it is not found by its id"
-        )
-    };
-    let kind = if is_certain { FailureKind::Ended } else { FailureKind::Vanished };
-    Kind::FailInstance(FailInstance {
-        instance_id: instance.id.as_str().to_owned(),
-        kind: kind.into(),
-        reason,
-        ended_ms: ended
-            .and_then(|one| one.terminated_at_ms)
-            .filter(|_| is_certain)
-            .unwrap_or_default(),
-        instance_revision: instance.revision.0,
-    })
-}
-
-fn unanswered(fleet: &FleetState, instance: &Instance) -> Kind {
-    let timeout_s = fleet.settings().launch_timeout_ms / 1_000;
+fn unanswered(instance: &Instance) -> Kind {
     Kind::FailInstance(FailInstance {
         instance_id: instance.id.as_str().to_owned(),
         kind: FailureKind::LaunchTimeout.into(),
         reason: format!(
-            "provider {} has not answered for {timeout_s} s and more, and two of its listings do not show \
-             the order",
+            "provider {} has not confirmed the launch, and two of its listings do not show the machine",
             instance.provider
         ),
         instance_revision: instance.revision.0,
@@ -345,7 +303,7 @@ impl Controller for Orphans {
     }
 
     fn wakes_on(&self) -> &'static [&'static str] {
-        &["provider-added"]
+        &["provider-added", "node-drained"]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
@@ -356,6 +314,10 @@ impl Controller for Orphans {
         while let Ok(Some(listed)) = clock.timeout_at(until, self.under_way.next()).await {
             self.conclude(leader, listed, &mut report).await;
         }
+        if report.summary.is_empty() {
+            report.summary =
+                self.known.values().find_map(|one| one.kept.clone()).unwrap_or_default();
+        }
         report
     }
 }
@@ -363,3 +325,7 @@ impl Controller for Orphans {
 #[cfg(test)]
 #[path = "orphans_test.rs"]
 mod tests;
+
+#[cfg(test)]
+#[path = "orphans_safety_test.rs"]
+mod safety_tests;

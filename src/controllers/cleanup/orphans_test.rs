@@ -2,12 +2,15 @@ use navarch_fleet::InstanceState;
 use navarch_proto::fleet::{FleetSpec, RecordTermination, TerminateInstance};
 
 use super::*;
-use crate::controllers::testing::{Call, TestFleet, machine, pool, spec};
+use crate::{
+    controllers::testing::{Call, TestFleet, machine, pool, spec},
+    provider::MachineState,
+};
 
-const MINE: &str = "cluster-1";
+pub(super) const MINE: &str = "cluster-1";
 
 /// A machine as the provider lists it, ten minutes old.
-fn listed(world: &TestFleet, id: &str, labels: &[(&str, &str)]) -> Machine {
+pub(super) fn listed(world: &TestFleet, id: &str, labels: &[(&str, &str)]) -> Machine {
     let mut machine = machine(id, MachineState::Running);
     let label = |&(key, value): &(&str, &str)| (key.to_owned(), value.to_owned());
     machine.labels = labels.iter().map(label).collect();
@@ -16,12 +19,12 @@ fn listed(world: &TestFleet, id: &str, labels: &[(&str, &str)]) -> Machine {
     machine
 }
 
-fn orphans(world: &TestFleet) -> Orphans {
+pub(super) fn orphans(world: &TestFleet) -> Orphans {
     Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
 }
 
 /// A pass now, and after each of so many times 70 seconds.
-async fn sweep(world: &TestFleet, controller: &mut Orphans, times: usize) {
+pub(super) async fn sweep(world: &TestFleet, controller: &mut Orphans, times: usize) {
     world.reconcile(controller);
     for _ in 0..times {
         world.advance(70).await;
@@ -49,7 +52,7 @@ async fn sweep_heard(
     }
 }
 
-fn terminating(world: &TestFleet) -> Vec<String> {
+pub(super) fn terminating(world: &TestFleet) -> Vec<String> {
     let fleet = world.fleet();
     let all = fleet.instances_in_state(InstanceState::Terminating);
     all.filter_map(|one| one.provider_ref.as_ref()).map(ToString::to_string).collect()

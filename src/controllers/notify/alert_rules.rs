@@ -1,8 +1,8 @@
 //! What wants a person: few things, each of which nobody but a person can mend.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use navarch_fleet::{BreakerScope, FleetState, LogTime, Pool};
+use navarch_fleet::{Alert, BreakerScope, FleetState, LogTime, Pool};
 use navarch_proto::fleet::PoolSpec;
 
 /// How long a pool may be short before it counts: machines take time, and stocks come back.
@@ -14,12 +14,31 @@ const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
 
 /// Something that may want a person.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Condition {
-    pub(super) key: String,
-    pub(super) subject: String,
-    pub(super) text: String,
+pub(in crate::controllers) struct Condition {
+    pub(in crate::controllers) key: String,
+    pub(in crate::controllers) subject: String,
+    pub(in crate::controllers) text: String,
     /// How long it must last.
-    pub(super) lasting: Duration,
+    pub(in crate::controllers) lasting: Duration,
+}
+
+impl Condition {
+    /// The conditions that keep the firing alerts with this key prefix as they are.
+    pub(in crate::controllers) fn still_firing(fleet: &FleetState, prefix: &str) -> Vec<Self> {
+        let firing = fleet.alerts().filter(|one| one.over.is_none() && one.key.starts_with(prefix));
+        let condition = |alert: &Arc<Alert>| Self {
+            key: alert.key.to_string(),
+            subject: alert.subject.to_string(),
+            text: alert.text.to_string(),
+            lasting: Duration::ZERO,
+        };
+        firing.map(condition).collect()
+    }
+}
+
+/// Supplies conditions that only the leader knows, because they are not in the replicated state.
+pub(in crate::controllers) trait AlertSource: Send + Sync {
+    fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition>;
 }
 
 /// Everything that holds now.

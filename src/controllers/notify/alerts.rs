@@ -8,8 +8,11 @@ use navarch_fleet::{FleetState, LogTime};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordAlert, proposal::Kind, record_alert::Step};
 
-use super::alert_rules::conditions;
-use crate::leader::{Controller, LeaderSession, Report};
+use super::alert_rules::{AlertSource, conditions};
+use crate::{
+    controllers::periods::IDLE_PERIOD,
+    leader::{Controller, LeaderSession, Report},
+};
 
 const NAME: &str = "alerts";
 const PERIOD: Duration = Duration::from_secs(15);
@@ -19,25 +22,31 @@ const PERIOD: Duration = Duration::from_secs(15);
 pub(in crate::controllers) struct Alerts {
     /// Since when this leader sees what holds.
     since: BTreeMap<String, Instant>,
+    sources: Vec<Box<dyn AlertSource>>,
 }
 
 impl Alerts {
+    /// The same, which also raises alerts for the conditions of `source`.
+    pub(in crate::controllers) fn with_source(mut self, source: Box<dyn AlertSource>) -> Self {
+        self.sources.push(source);
+        self
+    }
+
     fn plan(&mut self, fleet: &FleetState, now: (Instant, LogTime)) -> Vec<Kind> {
         if fleet.level() == 0 {
             return Vec::new();
         }
-        let conditions = conditions(fleet, now.1);
+        let mut conditions = conditions(fleet, now.1);
+        conditions.extend(self.sources.iter().flat_map(|one| one.conditions(fleet, now.1.as_ms())));
         let holding: BTreeSet<&str> = conditions.iter().map(|one| one.key.as_str()).collect();
         self.since.retain(|key, _| holding.contains(key.as_str()));
-        let firing = |key: &str| fleet.alerts().any(|one| *one.key == *key && one.over.is_none());
-        let resolved = fleet
-            .alerts()
-            .filter(|alert| alert.over.is_none() && !holding.contains(&*alert.key))
-            .map(|alert| record(&alert.key, Step::Resolved, "", ""));
+        let firing = fleet.alerts().filter(|alert| alert.over.is_none());
+        let firing: BTreeSet<&str> = firing.map(|alert| &*alert.key).collect();
+        let resolved = firing.difference(&holding).map(|key| record(key, Step::Resolved, "", ""));
         let mut steps: Vec<_> = resolved.collect();
         for one in &conditions {
             let since = *self.since.entry(one.key.clone()).or_insert(now.0);
-            if now.0.since(since) >= one.lasting && !firing(&one.key) {
+            if now.0.since(since) >= one.lasting && !firing.contains(one.key.as_str()) {
                 steps.push(record(&one.key, Step::Firing, &one.text, &one.subject));
             }
         }
@@ -61,8 +70,14 @@ impl Controller for Alerts {
         NAME
     }
 
-    fn period(&self, _: &FleetState, _: u64) -> Duration {
-        PERIOD
+    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
+        let has_lost =
+            fleet.nodes_wanting_attention().any(|node| node.is_lost() && !node.is_gone());
+        if has_lost { IDLE_PERIOD } else { PERIOD }
+    }
+
+    fn wakes_on(&self) -> &'static [&'static str] {
+        &["node-lost", "node-found"]
     }
 
     fn works_while_adopting(&self) -> bool {

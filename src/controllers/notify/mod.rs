@@ -14,7 +14,7 @@
 //! | `drainer` | controller: the workload system is told of a drain, and the drain ends |
 //! | `drain_backoff` | `DrainBackoff`: nodes whose drain the workload system refused |
 
-mod alert_rules;
+pub(super) mod alert_rules;
 pub(super) mod alert_sender;
 pub(super) mod alerts;
 pub(super) mod cordon_notifier;

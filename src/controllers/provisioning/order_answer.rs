@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use navarch_fleet::{FleetState, Instance, InstanceState};
-use navarch_proto::fleet::{FailInstance, FailureKind, RecordPurchase, proposal::Kind};
+use navarch_proto::fleet::{FailInstance, FailureKind, RecordBoot, RecordPurchase, proposal::Kind};
 
 use crate::provider::{Machine, MachineState, ProviderError};
 
@@ -39,15 +39,22 @@ pub(in crate::controllers) fn bought(
         gpu_count: if fleet.level() > 0 { machine.gpu_count } else { 0 },
         created_ms: machine.created_at_ms.filter(|_| fleet.level() > 0).unwrap_or_default(),
     });
-    let end = match state {
-        MachineState::Provisioning | MachineState::Running => None,
+    let next = match state {
+        MachineState::Provisioning => None,
+        MachineState::Running => record_boot(fleet, instance),
         // It never served, and may cost money until it is gone.
         MachineState::Terminating => Some(fail(instance, FailureKind::Stale, reason)),
         MachineState::Terminated => Some(fail(instance, FailureKind::Vanished, reason)),
     };
     steps.push(purchase);
-    steps.extend(end);
+    steps.extend(next);
     steps
+}
+
+/// Records that an instance's machine is running. Below level 2 only the leader remembers that.
+pub(super) fn record_boot(fleet: &FleetState, instance: &Instance) -> Option<Kind> {
+    let instance_id = instance.id.to_string();
+    (fleet.level() >= 2).then_some(Kind::RecordBoot(RecordBoot { instance_id }))
 }
 
 /// Another instance whose machine has that id, and that nobody gives back.

@@ -5,7 +5,6 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use futures::future::join_all;
 use navarch_fleet::{
     FleetState, Instance, InstanceId, InstanceState, LogTime, PoolName, ProviderName,
@@ -19,14 +18,14 @@ use navarch_proto::fleet::proposal::Kind;
 use crate::controllers::{
     Providers,
     cloud::in_flight_calls::{Due, InFlightCalls},
-    cloud::rate_limited_provider::RateLimitedProvider,
     periods::BUSY_PERIOD,
     periods::IDLE_PERIOD,
+    provisioning::launch_attempt::{Attempted, LaunchAttempt},
     provisioning::order_answer::{bought, fail, failure_kind},
     provisioning::sent_orders::SentOrders,
     provisioning::shortage::{self, PurchasePlanner},
     provisioning::unresolved_orders::UnresolvedOrders,
-    provisioning::withdrawal::withdraw,
+    provisioning::withdrawal::{unneeded, withdraw},
     retries::Retries,
 };
 use crate::{
@@ -45,7 +44,7 @@ const NOT_ASKED: Duration = Duration::from_secs(5);
 /// order is answered.
 pub(in crate::controllers) struct Provisioner {
     providers: Arc<Providers>,
-    calls: InFlightCalls<Asked>,
+    calls: InFlightCalls<Attempted>,
     /// When an unanswered order is asked again. Dies with the session: a new leader asks at once, which is
     /// safe, since an order is asked under its own id.
     retries: Retries<InstanceId>,
@@ -54,9 +53,6 @@ pub(in crate::controllers) struct Provisioner {
     /// What providers say of orders that have no clear answer, in spite of more than one attempt.
     complaints: BTreeMap<InstanceId, Complaint>,
 }
-
-/// What came of an attempt to order; none: the provider was not asked.
-type Asked = Option<Result<Machine, ProviderError>>;
 
 /// An answer that settles nothing.
 struct Complaint {
@@ -116,15 +112,23 @@ impl Provisioner {
         loop {
             let providers = Arc::clone(&self.providers);
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
-            let sent = self.sent.clone();
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 let body = self.providers.complete(instance.id.as_str(), &instance.request_body);
-                call((leader.clone(), sent.clone()), provider, (instance, body))
+                let is_in_doubt = self.unresolved_orders.since(&fleet, &instance).is_some();
+                let (leader, sent) = (leader.clone(), self.sent.clone());
+                LaunchAttempt { leader, sent, instance, is_in_doubt }.run(provider, body)
             });
-            let Some((instance, asked)) = self.calls.next(&clock, until).await else { break };
-            match asked {
-                Some(answer) => self.conclude(leader, &instance, answer, report).await,
-                None => self.not_asked(leader, &instance, report),
+            let Some((instance, attempted)) = self.calls.next(&clock, until).await else { break };
+            match attempted {
+                Attempted::Answered(answer) => {
+                    self.conclude(leader, &instance, *answer, report).await;
+                }
+                Attempted::NotNeeded => {}
+                Attempted::NotLeader => {
+                    let id = &instance.id;
+                    report.fail(format!("order {id}: this replica may not lead any more"));
+                    self.retries.put_off(id.clone(), now(leader), NOT_ASKED);
+                }
             }
         }
         let open = |id: &InstanceId| {
@@ -136,21 +140,17 @@ impl Provisioner {
         self.complaints.retain(|id, _| open(id));
     }
 
-    /// An order that is still open is asked for later.
-    fn not_asked(&mut self, leader: &LeaderSession, instance: &Instance, report: &mut Report) {
-        if is_open(leader, instance) {
-            report.fail(format!("order {}: this replica may not lead any more", instance.id));
-            self.retries.put_off(instance.id.clone(), now(leader), NOT_ASKED);
-        }
-    }
-
     fn due(&self, fleet: &FleetState, now: Instant) -> Due {
         let without_idempotency_keys = self.without_idempotency_keys(fleet);
+        let unneeded = unneeded(fleet, &self.sent).into_iter();
+        self.unresolved_orders.set_unneeded(unneeded.map(|(order, _)| order.id.clone()).collect());
         self.calls.due(fleet, InstanceState::Provisioning, |instance| {
             // Asked again, such a cloud would sell a second machine.
             let once = without_idempotency_keys.contains(instance.provider.as_str());
             let asked = once && self.unresolved_orders.since(fleet, instance).is_some();
-            self.retries.is_due(&instance.id, now) && !asked
+            self.retries.is_due(&instance.id, now)
+                && !asked
+                && !self.unresolved_orders.is_unneeded(&instance.id)
         })
     }
 
@@ -174,6 +174,8 @@ impl Provisioner {
         let failed = report.failed;
         if !had_no_effect(&answer) {
             self.unresolved_orders.note(&instance.id, LogTime::from_ms(leader.now_ms()));
+        } else if self.unresolved_orders.since(&leader.view().fleet, instance).is_none() {
+            self.sent.unsend(&instance.id);
         }
         let refused = answer.as_ref().err().is_some_and(refuses);
         self.unresolved_orders.set_refused(&instance.id, refused);
@@ -238,12 +240,6 @@ impl Provisioner {
             self.complaints.insert(instance.id.clone(), complaint);
         }
     }
-}
-
-fn is_open(leader: &LeaderSession, instance: &Instance) -> bool {
-    let fleet = leader.view().fleet;
-    let record = fleet.instance(instance.id.as_str());
-    record.is_some_and(|record| record.state == InstanceState::Provisioning)
 }
 
 /// Whether the provider would not deal with an attempt, or never heard of it.
@@ -316,27 +312,10 @@ async fn buy_undecided(providers: &Providers, leader: &LeaderSession, steps: &[K
     }
 }
 
-/// Orders a machine, unless the order was closed or withdrawn while it waited for its turn, or this replica may not lead any more.
-async fn call(
-    (leader, sent): (LeaderSession, SentOrders),
-    provider: Result<Arc<RateLimitedProvider>, String>,
-    (instance, body): (Arc<Instance>, Result<Bytes, String>),
-) -> Asked {
-    let (provider, request_body) = match provider.and_then(|provider| Ok((provider, body?))) {
-        Ok(ready) => ready,
-        Err(reason) => return Some(Err(ProviderError::Unreachable(reason))),
-    };
-    let permitted = provider.acquire_for_order().await;
-    if leader.check_lease().is_err() || !is_open(&leader, &instance) || !sent.send(&instance.id) {
-        return None;
-    }
-    let order = Order { instance_id: instance.id.as_str().to_owned(), request_body };
-    leader.crash_point("order", "before");
-    let answer = permitted.order(&order, leader.session()).await;
-    leader.crash_point("order", "after");
-    Some(provider.heed(answer))
-}
-
 #[cfg(test)]
 #[path = "provisioner_test.rs"]
 mod tests;
+
+#[cfg(test)]
+#[path = "provisioner_safety_test.rs"]
+mod safety_tests;

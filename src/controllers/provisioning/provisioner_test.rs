@@ -84,6 +84,7 @@ async fn a_final_refusal_fails_the_order_and_a_later_one_has_a_new_id() {
     let errors = [ProviderError::Capacity, ProviderError::Quota, ProviderError::Invalid];
     for error in errors {
         let world = TestFleet::new(vec![pool("a", 1, 5)]);
+        world.advance(1).await;
         world.cloud().answer_orders([OrderAnswer::Refused(error("no".to_owned()))]);
         let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
         for second in 0..30 {

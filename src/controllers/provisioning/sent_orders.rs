@@ -27,6 +27,20 @@ impl SentOrders {
         order.created_at > fleet.session().opened_at && self.decide(&order.id, Fate::Withdrawn)
     }
 
+    /// Notes that no attempt so far had an effect, so that the request can be withdrawn again.
+    pub(in crate::controllers) fn unsend(&self, id: &InstanceId) {
+        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if orders.get(id) == Some(&Fate::Sent) {
+            orders.remove(id);
+        }
+    }
+
+    /// Whether it is certain that no provider has accepted the request.
+    pub(in crate::controllers) fn is_unsent(&self, fleet: &FleetState, order: &Instance) -> bool {
+        let orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        order.created_at > fleet.session().opened_at && orders.get(&order.id) != Some(&Fate::Sent)
+    }
+
     /// Orders that will never be sent, and may still be open in the log.
     pub(in crate::controllers) fn withdrawn(&self) -> BTreeSet<InstanceId> {
         let orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,11 +1,19 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, Instance, InstanceState, NodeId};
+use navarch_fleet::{FleetState, Instance, InstanceState};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 
+use super::{
+    boot_watch::{Boot, BootWatch},
+    order_answer::record_boot,
+};
 use crate::{
-    controllers::bootstrap::set_ups::SetUps,
+    controllers::{
+        Providers,
+        bootstrap::set_ups::{Progress, SetUps, still_booting},
+        scheduling::schedulers::Schedulers,
+    },
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
 };
@@ -14,15 +22,22 @@ const NAME: &str = "stale-instances";
 /// However near the next deadline is.
 const SHORTEST_PERIOD_MS: u64 = 1_000;
 
-/// Fails machines that were bought and never registered; their termination follows.
+/// Fails launched machines that do not boot, or whose agent does not register. Their termination follows.
 pub(in crate::controllers) struct StaleInstances {
     liveness: Arc<Liveness>,
+    boot_watch: BootWatch,
     set_ups: SetUps,
+    schedulers: Schedulers,
 }
 
 impl StaleInstances {
-    pub(in crate::controllers) fn new(liveness: Arc<Liveness>) -> Self {
-        Self { liveness, set_ups: SetUps::default() }
+    pub(in crate::controllers) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
+        Self {
+            liveness,
+            boot_watch: BootWatch::new(providers),
+            set_ups: SetUps::default(),
+            schedulers: Schedulers::default(),
+        }
     }
 
     /// The same, which waits for machines that `set_ups` names.
@@ -30,49 +45,105 @@ impl StaleInstances {
         Self { set_ups, ..self }
     }
 
-    /// The node that bears the id of a failed instance's machine, is joined to none, and is heard from.
-    fn namesake(&self, fleet: &FleetState, step: &Kind, now_ms: u64) -> Option<NodeId> {
-        let Kind::FailInstance(fail) = step else { return None };
-        let machine = fleet.instance(&fail.instance_id)?.provider_ref.as_ref()?;
-        let node = fleet.node(machine.as_str()).filter(|node| node.instance_id.is_none())?;
-        let is_heard = self.liveness.is_heard(fleet.settings(), node.number, now_ms);
-        is_heard.then(|| node.id.clone())
+    /// The same, which keeps machines on which a scheduler runs work.
+    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+        Self { schedulers, ..self }
     }
-}
 
-/// When each machine that has not registered is failed, in milliseconds of LogTime. A machine may have tried to
-/// register while there was no leader, so after a new session each gets at least one heartbeat time-out. One that is being set up has
-/// no deadline yet.
-fn deadlines<'a>(
-    fleet: &'a FleetState,
-    set_ups: &SetUps,
-    session_opened_ms: u64,
-) -> impl Iterator<Item = (u64, &'a Arc<Instance>)> {
-    let settings = fleet.settings();
-    let grace_over_ms = session_opened_ms.saturating_add(settings.heartbeat_timeout_ms);
-    let timeout_ms = settings.registration_timeout_ms;
-    fleet.instances_in_state(InstanceState::PendingRegistration).filter_map(move |instance| {
-        let since_ms = set_ups.waits_since_ms(instance)?;
-        Some((since_ms.saturating_add(timeout_ms).max(grace_over_ms), instance))
-    })
-}
+    /// When an instance fails, in milliseconds of `LogTime`; none: its set-up is under way, which has its own limits.
+    fn deadline_ms(&self, fleet: &FleetState, instance: &Instance) -> Option<u64> {
+        let settings = fleet.settings();
+        let (launched_ms, timeout_ms) =
+            (instance.state_since.as_ms(), settings.registration_timeout_ms);
+        let (since_ms, limit_ms) =
+            match (self.set_ups.progress(&instance.id), self.boot_watch.boot(instance)) {
+                (Some(Progress::UnderWay), _) => return None,
+                (Some(Progress::Done { at_ms }), _)
+                | (_, Boot::Running(at_ms) | Boot::Gone(at_ms)) => (at_ms, timeout_ms),
+                (_, Boot::Booting) => (launched_ms, fleet.boot_timeout_ms(instance)),
+                // It may have booted at the last moment.
+                (_, Boot::Unknown(_)) => {
+                    (launched_ms, fleet.boot_timeout_ms(instance).saturating_add(timeout_ms))
+                }
+            };
+        // An agent may have tried to register while there was no leader.
+        let opened_ms = self.liveness.session_opened_ms();
+        let grace_ends_ms = opened_ms.saturating_add(settings.heartbeat_timeout_ms);
+        Some(since_ms.saturating_add(limit_ms).max(grace_ends_ms))
+    }
 
-fn plan(fleet: &FleetState, set_ups: &SetUps, session_opened_ms: u64, now_ms: u64) -> Vec<Kind> {
-    let timeout_s = fleet.settings().registration_timeout_ms / 1_000;
-    let stale = deadlines(fleet, set_ups, session_opened_ms).filter(|&(at, _)| at <= now_ms);
-    let fail = |(_, instance): (u64, &Arc<Instance>)| {
-        Kind::FailInstance(FailInstance {
-            instance_id: instance.id.as_str().to_owned(),
-            kind: FailureKind::Stale.into(),
-            reason: format!(
-                "no agent registered within {timeout_s} s of {}",
-                set_ups.waited_after(&instance.id)
-            ),
-            instance_revision: instance.revision.0,
-            ended_ms: 0,
-        })
-    };
-    stale.map(fail).collect()
+    /// Why an instance fails whose deadline has passed.
+    fn reason(&self, fleet: &FleetState, instance: &Instance) -> String {
+        let provider = &instance.provider;
+        let timeout_s = fleet.settings().registration_timeout_ms / 1_000;
+        let boot_s = fleet.boot_timeout_ms(instance) / 1_000;
+        let no_agent = format!("no agent registered within {timeout_s} s of");
+        let progress = self.set_ups.progress(&instance.id);
+        let reason = match (&progress, self.boot_watch.boot(instance)) {
+            (Some(Progress::Done { .. }), _) => {
+                format!("{no_agent} its last set-up command, which should start the agent")
+            }
+            (_, Boot::Running(_)) => format!("{no_agent} {provider} reporting it as running"),
+            (_, Boot::Booting) => still_booting(instance, boot_s),
+            (_, Boot::Gone(_)) => {
+                format!(
+                    "no agent registered, and {provider} has reported it as gone for {timeout_s} s"
+                )
+            }
+            (_, Boot::Unknown(error)) => {
+                let error = if error.is_empty() { error } else { format!(": {error}") };
+                let waited_s = boot_s + timeout_s;
+                format!(
+                    "no agent registered within {waited_s} s of the launch, and its state at {provider} is unknown{error}"
+                )
+            }
+        };
+        match progress {
+            Some(Progress::Held(why)) => format!("{reason}; {why}"),
+            _ => reason,
+        }
+    }
+
+    /// Why a machine is kept although its deadline has passed: there is a sign that it is in use.
+    fn in_use(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> Option<String> {
+        let machine = instance.provider_ref.as_ref()?.as_str();
+        let namesake = fleet.node(machine).filter(|node| {
+            node.instance_id.is_none()
+                && self.liveness.is_heard(fleet.settings(), node.number, now_ms)
+        });
+        if let Some(node) = namesake.map(|node| &node.id) {
+            return Some(format!(
+                "node {node} has its id and sends heartbeats; `navarch explain node {node}` says why they are not joined"
+            ));
+        }
+        let names = [instance.id.as_str(), machine];
+        self.schedulers.work_without_node(fleet, instance.pool.as_str(), &names, now_ms)
+    }
+
+    fn plan(&self, fleet: &FleetState, now_ms: u64, report: &mut Report) -> Vec<Kind> {
+        let mut steps = Vec::new();
+        for instance in fleet.instances_in_state(InstanceState::PendingRegistration) {
+            let is_running = matches!(self.boot_watch.boot(instance), Boot::Running(_));
+            if is_running && instance.booted_at.is_none() {
+                steps.extend(record_boot(fleet, instance));
+            }
+            if self.deadline_ms(fleet, instance).is_none_or(|at_ms| at_ms > now_ms) {
+                continue;
+            }
+            let id = &instance.id;
+            match self.in_use(fleet, instance, now_ms) {
+                Some(why) => report.fail(format!("instance {id} has no agent, but is kept: {why}")),
+                None => steps.push(Kind::FailInstance(FailInstance {
+                    instance_id: id.to_string(),
+                    kind: FailureKind::Stale.into(),
+                    reason: self.reason(fleet, instance),
+                    instance_revision: instance.revision.0,
+                    ended_ms: 0,
+                })),
+            }
+        }
+        steps
+    }
 }
 
 #[async_trait]
@@ -84,33 +155,23 @@ impl Controller for StaleInstances {
     fn period(&self, fleet: &FleetState, now_ms: u64) -> Duration {
         // The configured interval is the longest; a deadline that comes before it is met on time.
         let interval_ms = fleet.settings().stale_check_interval_ms;
-        let next = deadlines(fleet, &self.set_ups, self.liveness.session_opened_ms())
-            .map(|(at, _)| at)
-            .min();
+        let pending = fleet.instances_in_state(InstanceState::PendingRegistration);
+        let next = pending.filter_map(|instance| self.deadline_ms(fleet, instance)).min();
         let left_ms = next.map_or(u64::MAX, |at| at.saturating_sub(now_ms));
-        Duration::from_millis(left_ms.clamp(SHORTEST_PERIOD_MS.min(interval_ms), interval_ms))
+        let period =
+            Duration::from_millis(left_ms.clamp(SHORTEST_PERIOD_MS.min(interval_ms), interval_ms));
+        self.boot_watch.period(fleet).map_or(period, |poll| poll.min(period))
     }
 
     fn wakes_on(&self) -> &'static [&'static str] {
         // It may bear a deadline that comes before everything known so far.
-        &["instance-bought"]
+        &["instance-bought", "instance-booted"]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        let opened_ms = self.liveness.session_opened_ms();
-        let fleet = leader.view().fleet;
-        let mut steps = plan(&fleet, &self.set_ups, opened_ms, leader.now_ms());
-        steps.retain(|step| match self.namesake(&fleet, step, leader.now_ms()) {
-            Some(node) => {
-                report.fail(format!(
-                    "a machine would end as never registered, and node {node}, which bears its id, is heard from: \
-                     `navarch explain node {node}` says why they are not joined"
-                ));
-                false
-            }
-            None => true,
-        });
+        self.boot_watch.poll(leader).await;
+        let steps = self.plan(&leader.view().fleet, leader.now_ms(), &mut report);
         let _ = leader.carry_out(steps, &mut report).await;
         report
     }

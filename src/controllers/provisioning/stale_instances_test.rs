@@ -1,42 +1,133 @@
+use navarch_proto::fleet::{PoolProvider, PoolSpec, RecordBoot};
+
 use super::*;
-use crate::controllers::testing::{TestFleet, pool, words};
+use crate::{
+    controllers::{
+        provisioning::provisioner::Provisioner,
+        testing::{Call, OrderAnswer, TestFleet, machine, pool, pool_provider, spec},
+    },
+    provider::{Machine, MachineState, labels},
+};
 
-fn planned(world: &TestFleet) -> Vec<String> {
-    let opened_ms = world.liveness.session_opened_ms();
-    words(&plan(&world.fleet(), &SetUps::default(), opened_ms, world.now_ms()))
+fn controller(world: &TestFleet) -> StaleInstances {
+    StaleInstances::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
 }
 
-const FAILED: &str = "fail i1 FAILURE_KIND_STALE";
-
-/// Without it a machine whose agent never came up would be paid for and counted for ever.
-#[tokio::test(flavor = "current_thread")]
-async fn the_time_out_holds_to_the_second() {
-    let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    world.advance(100).await;
+/// A fleet at `level` with the launched instance `i1`.
+fn launched(pool: PoolSpec, level: u32) -> TestFleet {
+    let world = TestFleet::new(vec![pool]);
+    world.raise_level_to(level);
     world.bought("i1", "a");
-    world.running("i2", "a");
-    world.order("i3", "a");
-    world.advance(599).await;
-    assert_eq!(planned(&world), [""; 0]);
-    world.advance(1).await;
-    assert_eq!(planned(&world), [FAILED], "neither the running one nor the unanswered order");
-    let mut controller = StaleInstances::new(Arc::clone(&world.liveness));
-    assert_eq!(world.reconcile(&mut controller).steps, 1);
-    assert_eq!(planned(&world), [""; 0]);
+    world
 }
 
-/// Without it machines that could not register while there was no leader would be failed at once; with more
-/// than one grace, a change of leader would move every deadline.
+/// Runs one pass a minute, in which the provider reports `state(minute)`. Returns the minute in which `i1` failed, and the reason.
+async fn failure(world: &TestFleet, state: impl Fn(u64) -> Option<MachineState>) -> (u64, String) {
+    world.cloud().answer_sights((1..=300).map(state));
+    let mut controller = controller(world);
+    for minute in 1..=300 {
+        world.advance(60).await;
+        world.reconcile(&mut controller);
+        let instance = world.instance("i1");
+        if instance.state == InstanceState::Failed {
+            return (minute, instance.status_message.to_string());
+        }
+    }
+    panic!("it never failed");
+}
+
+fn boots_for(minutes: u64) -> impl Fn(u64) -> Option<MachineState> {
+    move |minute| {
+        Some(if minute < minutes { MachineState::Provisioning } else { MachineState::Running })
+    }
+}
+
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_session_waits_one_grace_period() {
-    for (failover_s, stale_s) in [(300, 600), (580, 610), (700, 730)] {
-        let mut world = TestFleet::new(vec![pool("a", 0, 5)]);
+async fn the_registration_timeout_starts_when_the_machine_runs() {
+    for level in [0, 1, 2] {
+        let world = launched(pool("a", 0, 5), level);
+        world.running("i2", "a");
+        world.order("i3", "a");
+        let reason = "no agent registered within 600 s of cloud reporting it as running";
+        assert_eq!(failure(&world, boots_for(22)).await, (32, reason.to_owned()), "level {level}");
+        assert_eq!(world.events("instance-failed").len(), 1);
+        assert_eq!(world.events("instance-booted").len(), usize::from(level == 2));
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn booting_has_its_own_limit() {
+    let flex = PoolProvider { market: "flex".to_owned(), ..pool_provider("cloud") };
+    // The provider entry, `boot_timeout` and `registration_timeout` in minutes, and the limit.
+    for (entry, boot, registration, expected) in [
+        (pool_provider("cloud"), 0, 0, 45),
+        (pool_provider("cloud"), 5, 0, 5),
+        (pool_provider("cloud"), 0, 90, 90),
+        (flex, 0, 0, 165),
+    ] {
+        let mut spec = spec(vec![PoolSpec { providers: vec![entry], ..pool("a", 0, 5) }]);
+        let settings = spec.settings.get_or_insert_default();
+        settings.boot_timeout_ms = boot * 60_000;
+        settings.registration_timeout_ms = registration * 60_000;
+        let world = TestFleet::with_spec(spec);
         world.bought("i1", "a");
+        let (minute, reason) = failure(&world, boots_for(u64::MAX)).await;
+        assert_eq!(minute, expected);
+        assert!(reason.contains("still reports it as booting"), "{reason}");
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn one_spurious_not_found_does_not_fail_a_booting_machine() {
+    let world = launched(pool("a", 0, 5), 2);
+    let state = |minute| boots_for(22)(minute).filter(|_| minute != 15);
+    assert_eq!(failure(&world, state).await.0, 32);
+    let world = launched(pool("a", 0, 5), 2);
+    let (minute, reason) =
+        failure(&world, |minute| boots_for(22)(minute).filter(|_| minute < 15)).await;
+    assert_eq!(minute, 25, "{reason}");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_machine_that_runs_at_launch_fails_exactly_at_the_timeout() {
+    let world = TestFleet::new(vec![pool("a", 1, 5)]);
+    world.raise_level_to(2);
+    world.order("i1", "a");
+    world.cloud().answer_orders([OrderAnswer::Sold(MachineState::Running)]);
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.advance(599).await;
+    assert_eq!(world.reconcile(&mut controller(&world)).steps, 0);
+    world.advance(1).await;
+    assert_eq!(world.reconcile(&mut controller(&world)).steps, 1);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_new_leader_adds_one_grace_period_and_keeps_the_deadline() {
+    for (failover_s, stale_s) in [(300, 600), (580, 610), (700, 730)] {
+        let mut world = launched(pool("a", 0, 5), 2);
+        world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
         world.advance(failover_s).await;
         world.new_session();
         world.advance(stale_s - failover_s - 1).await;
-        assert_eq!(planned(&world), [""; 0], "failover after {failover_s} s");
+        assert_eq!(world.reconcile(&mut controller(&world)).steps, 0, "after {failover_s} s");
         world.advance(1).await;
-        assert_eq!(planned(&world), [FAILED], "failover after {failover_s} s");
+        assert_eq!(world.reconcile(&mut controller(&world)).steps, 1, "after {failover_s} s");
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn many_booting_machines_are_polled_with_one_listing() {
+    let world = TestFleet::new(vec![pool("a", 40, 50)]);
+    world.raise_level_to(2);
+    let listed = (0..40).map(|number| {
+        world.bought(&format!("i{number}"), "a");
+        let labels = [(labels::CLUSTER.to_owned(), "cluster-1".to_owned())].into();
+        let state = if number < 30 { MachineState::Provisioning } else { MachineState::Running };
+        Machine { labels, ..machine(&format!("m-i{number}"), state) }
+    });
+    world.cloud().list_from_now(listed.collect());
+    world.advance(60).await;
+    world.reconcile(&mut controller(&world));
+    assert_eq!(world.cloud().take_calls(), Vec::<Call>::new(), "none is read by id");
+    assert_eq!(world.events("instance-booted").len(), 10);
 }

@@ -15,6 +15,8 @@ struct Known {
     since: BTreeMap<InstanceId, LogTime>,
     /// Those that the provider refuses now, while an earlier attempt may have bought a machine.
     refused: BTreeSet<InstanceId>,
+    /// Requests that are not sent again, because their pool no longer needs them.
+    unneeded: BTreeSet<InstanceId>,
 }
 
 impl UnresolvedOrders {
@@ -50,6 +52,16 @@ impl UnresolvedOrders {
     /// See [`set_refused`](Self::set_refused).
     pub(in crate::controllers) fn is_refused(&self, id: &InstanceId) -> bool {
         self.lock().refused.contains(id)
+    }
+
+    /// Replaces the set of requests that only a listing can settle, because sending them again could launch an unneeded machine.
+    pub(in crate::controllers) fn set_unneeded(&self, ids: BTreeSet<InstanceId>) {
+        self.lock().unneeded = ids;
+    }
+
+    /// See [`set_unneeded`](Self::set_unneeded).
+    pub(in crate::controllers) fn is_unneeded(&self, id: &InstanceId) -> bool {
+        self.lock().unneeded.contains(id)
     }
 
     /// Forgets all but those.

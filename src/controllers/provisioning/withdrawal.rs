@@ -1,57 +1,97 @@
-//! Orders that a pool wants no more, and that no provider has heard of.
+//! Open launch requests that their pool no longer needs.
 
-use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
+use std::{cmp::Reverse, sync::Arc};
 
-use navarch_fleet::{FleetState, Instance, InstanceId, InstanceState, Pool};
+use navarch_fleet::{FleetState, Instance, InstanceState, Pool};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 
 use super::sent_orders::SentOrders;
+use crate::provider::observes;
 
-/// Withdraws what a pool has on order above its target, the newest first, and all of a pool that an operator paused.
+/// Closes the unneeded launch requests that no provider has received.
 pub(in crate::controllers) fn withdraw(fleet: &FleetState, sent: &SentOrders) -> Vec<Kind> {
-    if fleet.instance_count_in_state(InstanceState::Provisioning) == 0 {
-        return Vec::new();
-    }
-    let begun = sent.withdrawn();
-    fleet.pools().flat_map(|pool| of_pool(fleet, pool, (sent, &begun))).collect()
-}
-
-/// Those that have begun to be withdrawn end, whatever the pool wants now: they are never sent.
-fn of_pool(
-    fleet: &FleetState,
-    pool: &Pool,
-    (sent, begun): (&SentOrders, &BTreeSet<InstanceId>),
-) -> Vec<Kind> {
-    let counts = fleet.pool_counts(pool.name.as_str());
-    let (count, reason) = if pool.paused {
-        (counts.provisioning, "an operator paused the pool")
-    } else {
-        (counts.size().saturating_sub(fleet.wanted_size(pool)), "the pool has enough without it")
-    };
-    if counts.provisioning == 0 || count == 0 && begun.is_empty() {
-        return Vec::new();
-    }
-    let open = |one: &&Arc<Instance>| one.state == InstanceState::Provisioning;
-    let mut orders: Vec<_> = fleet.instances_in_pool(pool.name.as_str()).filter(open).collect();
-    // One that takes the place of another machine does not add to the size.
-    let has_begun = |order: &Arc<Instance>| begun.contains(&order.id);
-    orders.retain(|order| pool.paused || order.replaces.is_none() || has_begun(order));
-    orders.sort_by_key(|order| Reverse((has_begun(order), order.created_at, order.id.clone())));
-    let count = orders.iter().filter(|order| has_begun(order)).count().max(count as usize);
-    let withdrawn = orders.into_iter().filter(|order| sent.withdraw(fleet, order));
-    let fail = |order: &Arc<Instance>| {
-        // Replicas of the first release know no better word.
+    let fail = |(order, reason): (&Arc<Instance>, &str)| {
+        // Release 0.1.0 does not know `Withdrawn`.
         let kind =
             if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
         Kind::FailInstance(FailInstance {
             instance_id: order.id.to_string(),
             kind: kind.into(),
-            reason: format!("withdrawn before a provider was asked: {reason}"),
+            reason: format!("withdrawn before a provider accepted it: {reason}"),
             instance_revision: 0,
             ended_ms: 0,
         })
     };
-    withdrawn.take(count).map(fail).collect()
+    let unneeded = unneeded(fleet, sent).into_iter();
+    unneeded.filter(|(order, _)| sent.withdraw(fleet, order)).map(fail).collect()
+}
+
+/// The unneeded launch requests of all pools, each with the reason.
+pub(super) fn unneeded<'a>(
+    fleet: &'a FleetState,
+    sent: &SentOrders,
+) -> Vec<(&'a Arc<Instance>, &'static str)> {
+    if fleet.instance_count_in_state(InstanceState::Provisioning) == 0 {
+        return Vec::new();
+    }
+    fleet.pools().flat_map(|pool| unneeded_in(fleet, pool, sent)).collect()
+}
+
+/// Whether a launch request is still open and may be sent.
+pub(super) fn is_needed(fleet: &FleetState, order: &Instance, sent: &SentOrders) -> bool {
+    let record = fleet.instance(order.id.as_str());
+    let is_open = record.is_some_and(|record| record.state == InstanceState::Provisioning);
+    let pool = fleet.pool(order.pool.as_str());
+    let mut unneeded = pool.into_iter().flat_map(|pool| unneeded_in(fleet, pool, sent));
+    is_open && !unneeded.any(|(other, _)| other.id == order.id)
+}
+
+/// Selects the requests above the pool's target: first those that were not sent, and of those the newest.
+fn unneeded_in<'a>(
+    fleet: &'a FleetState,
+    pool: &Pool,
+    sent: &SentOrders,
+) -> Vec<(&'a Arc<Instance>, &'static str)> {
+    const ENOUGH: &str = "the pool has enough without it";
+    let counts = fleet.pool_counts(pool.name.as_str());
+    if counts.provisioning == 0 {
+        return Vec::new();
+    }
+    let withdrawn = sent.withdrawn();
+    let cancelled = |order: &Instance| {
+        if pool.paused {
+            Some("an operator paused the pool")
+        } else if fleet.provider_spec(order.provider.as_str()).is_some_and(observes) {
+            Some("its provider is in observe mode")
+        } else {
+            // A withdrawal that the log has not recorded yet is final, whatever the pool needs now.
+            withdrawn.contains(&order.id).then_some(ENOUGH)
+        }
+    };
+    let (mut unneeded, mut others) = (Vec::new(), Vec::new());
+    let open = fleet.instances_in_state(InstanceState::Provisioning);
+    for order in open.filter(|order| order.pool == pool.name) {
+        match cancelled(order) {
+            Some(reason) => unneeded.push((order, reason)),
+            None if is_replacement(fleet, order) => {}
+            None => others.push(order),
+        }
+    }
+    let surplus = counts.size().saturating_sub(fleet.wanted_size(pool)) as usize;
+    let surplus = surplus.saturating_sub(unneeded.len());
+    if surplus > 0 {
+        others.sort_by_cached_key(|order| {
+            Reverse((sent.is_unsent(fleet, order), order.created_at, order.id.clone()))
+        });
+        unneeded.extend(others.into_iter().take(surplus).map(|order| (order, ENOUGH)));
+    }
+    unneeded
+}
+
+/// A request that replaces a running instance does not add to the pool's size.
+fn is_replacement(fleet: &FleetState, order: &Instance) -> bool {
+    let old = order.replaces.as_ref().and_then(|id| fleet.instance(id.as_str()));
+    old.is_some_and(|old| old.is_being_replaced())
 }
 
 #[cfg(test)]
@@ -85,7 +125,8 @@ mod tests {
         // The log did not take it, and the pool wants more now.
         let (pool, target) = ("a".to_owned(), 10);
         world.accept(Kind::ScalePool(ScalePool { pool, target, ..ScalePool::default() }));
-        assert_eq!(words(&withdraw(&world.fleet(), &sent)), withdrawn, "they would stay open");
+        let again = words(&withdraw(&world.fleet(), &sent));
+        assert_eq!(again, ["i1", "i2", "i3"].map(fail), "they would stay open");
     }
 
     /// Without it machines would be bought for a pool that an operator has just frozen.

@@ -7,8 +7,7 @@ use navarch_proto::fleet::{
 };
 
 use crate::controllers::{
-    notify::{drain_backoff::DrainBackoff, notifiers::Workloads},
-    replacement::repairs,
+    notify::drain_backoff::DrainBackoff, replacement::repairs, scheduling::lost_nodes::Protection,
 };
 
 /// A node with an unhealthy event verdict is replaced after this long, however few reports it sends: 10 min.
@@ -16,9 +15,6 @@ const EVENT_PATIENCE_MS: u64 = 600_000;
 
 /// A machine that its cloud takes away within this time is drained at once: an hour and a little, which Google Cloud tells ahead.
 const SOON_MS: u64 = 3_900_000;
-
-/// Slurm's `SlurmdTimeout` and the time that Kubernetes tolerates an unreachable node are 5 min; jobs end some time later.
-const SCHEDULER_FINDS_OUT_MS: u64 = 900_000;
 
 /// A machine that should be repaired or replaced, and why.
 pub(in crate::controllers) struct ReplacementCandidate<'a> {
@@ -30,11 +26,23 @@ pub(in crate::controllers) struct ReplacementCandidate<'a> {
     pub(in crate::controllers) repair: Option<Repair>,
     /// How far the restart of a lost machine has come; none: there is to be none.
     pub(in crate::controllers) restart: Option<RepairStep>,
+    /// Why a lost machine is left alone for now. The replacer sets it from the scheduler's last poll.
+    pub(in crate::controllers) protection: Option<Protection>,
+}
+
+/// The same as [`assess`], without a lost machine that still has work: it may run for weeks, and the pool does not wait for that.
+pub(in crate::controllers) fn candidate<'a>(
+    fleet: &'a FleetState,
+    node: &'a Node,
+    now_ms: u64,
+) -> Option<ReplacementCandidate<'a>> {
+    let has_work = node.scheduler.as_ref().is_some_and(|status| !status.waits_for.is_empty());
+    assess(fleet, node, now_ms).filter(|case| !(case.is_lost() && has_work))
 }
 
 /// Whether the machine that `node` runs on should be repaired or replaced. A standalone node is somebody else's, and a pool that
 /// retires gives its machines back.
-pub(in crate::controllers) fn candidate<'a>(
+pub(super) fn assess<'a>(
     fleet: &'a FleetState,
     node: &'a Node,
     now_ms: u64,
@@ -52,12 +60,21 @@ pub(in crate::controllers) fn candidate<'a>(
     if !spec.auto_replace && !is_repaired && !node.health.is_repair_requested() {
         return None;
     }
-    let case =
-        |kind, reason| Some(ReplacementCandidate { instance, node, kind, reason, repair, restart });
+    let case = |kind, reason| {
+        Some(ReplacementCandidate {
+            instance,
+            node,
+            kind,
+            reason,
+            repair,
+            restart,
+            protection: None,
+        })
+    };
     if let Liveness::Lost(loss) = &node.liveness
         && !stays
     {
-        if still_works(fleet, node, (loss, now_ms)) || is_just_back(fleet, node, (loss, now_ms)) {
+        if is_just_back(fleet, node, (loss, now_ms)) {
             return None;
         }
         return case(FailureKind::NodeLost, format!("node {} is lost", node.id));
@@ -80,15 +97,6 @@ fn is_just_back(fleet: &FleetState, node: &Node, (loss, now_ms): (&Loss, u64)) -
     repaired
         .filter_map(|one| one.finished_at)
         .any(|at| at >= loss.at && now_ms < at.plus_ms(timeout_ms).as_ms())
-}
-
-/// Whether the scheduler of a node that we no longer hear still has work on it: then it is our agent that is silent. A scheduler
-/// takes minutes to find a machine gone.
-fn still_works(fleet: &FleetState, node: &Node, (loss, now_ms): (&Loss, u64)) -> bool {
-    let works = node.scheduler.as_ref().is_some_and(|word| !word.waits_for.is_empty());
-    works
-        && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Scheduler
-        && now_ms < loss.at.plus_ms(SCHEDULER_FINDS_OUT_MS).as_ms()
 }
 
 /// Unhealthy often enough, or for long enough after a verdict on an event, which is sent once; or something was begun for it: a

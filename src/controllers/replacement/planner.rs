@@ -13,7 +13,7 @@ use crate::controllers::{
     breaker::failure_ratios::FEW,
     provisioning::shortage::{PAUSED, PlacementState, PurchasePlanner, above_target, as_noted},
     replacement::{
-        candidate::{ReplacementCandidate, candidate, retire},
+        candidate::{ReplacementCandidate, assess, retire},
         repairs,
     },
 };
@@ -85,7 +85,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         cases.sort_by_key(ReplacementCandidate::urgency);
         let stages: Vec<_> = cases.iter().map(|case| stage(fleet, case)).collect();
         let (mut fresh, mut stopped) = (Vec::new(), None);
-        for (case, stage) in cases.iter().zip(&stages) {
+        let unprotected = cases.iter().zip(&stages).filter(|(case, _)| case.protection.is_none());
+        for (case, stage) in unprotected {
             let step = match stage {
                 Stage::Fresh if case.is_requested(self.now_ms) => {
                     fresh.push(case);
@@ -120,7 +121,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         let lost = begun.clone().filter(|(case, _)| case.is_lost()).count();
         let budget = budget(fleet, spec, (begun.count(), lost), self.now_ms);
         let held = self.begin(spec, &fresh, budget);
-        self.hold(spec, stopped.unwrap_or(held));
+        let held = stopped.or((!held.is_empty()).then_some(held));
+        self.hold(spec, held.or_else(|| protected(&cases)).unwrap_or_default());
     }
 
     /// Begins what the budgets allow, and what an operator asked for; answers why the rest has to wait, or nothing.
@@ -217,6 +219,14 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             self.steps.push(Kind::HoldReplacement(HoldReplacement { pool, reason }));
         }
     }
+}
+
+/// Describes the first machine that its scheduler's report protects for more than a moment.
+fn protected(cases: &[ReplacementCandidate<'_>]) -> Option<String> {
+    cases.iter().find_map(|case| {
+        let protection = case.protection.as_ref().filter(|one| !one.is_brief())?;
+        Some(protection.describe(case.node))
+    })
 }
 
 fn stage<'a>(fleet: &'a FleetState, case: &ReplacementCandidate<'a>) -> Stage<'a> {
@@ -319,7 +329,7 @@ fn recovered(fleet: &FleetState, spec: &PoolSpec, now_ms: u64) -> Vec<Kind> {
     let well = |instance: &&Arc<Instance>| {
         let node = fleet.node_of_instance(instance.id.as_str());
         instance.is_being_replaced()
-            && node.is_none_or(|node| candidate(fleet, node, now_ms).is_none())
+            && node.is_none_or(|node| assess(fleet, node, now_ms).is_none())
     };
     let keep = |instance: &Arc<Instance>| {
         Kind::KeepInstance(KeepInstance {

@@ -12,9 +12,10 @@ use crate::controllers::{
     periods::BUSY_PERIOD,
     periods::IDLE_PERIOD,
     provisioning::shortage::{self, PurchasePlanner},
-    replacement::candidate::{ReplacementCandidate, candidate},
+    replacement::candidate::{ReplacementCandidate, assess},
     replacement::planner::ReplacementPlanner,
     replacement::{preflight, repairs},
+    scheduling::schedulers::Schedulers,
 };
 use crate::{
     leader::{Controller, LeaderSession, Report},
@@ -31,18 +32,30 @@ pub(in crate::controllers) struct Replacer {
     drain_backoff: DrainBackoff,
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
+    schedulers: Schedulers,
 }
 
 impl Replacer {
     pub(in crate::controllers) fn new(providers: Arc<Providers>, liveness: Arc<Liveness>) -> Self {
         let (drain_backoff, missing_instances) =
             (DrainBackoff::default(), MissingInstances::default());
-        Self { providers, drain_backoff, liveness, missing_instances }
+        Self {
+            providers,
+            drain_backoff,
+            liveness,
+            missing_instances,
+            schedulers: Schedulers::default(),
+        }
     }
 
     /// The same, which knows of machines that listings lack.
     pub(in crate::controllers) fn aware_of(self, missing_instances: MissingInstances) -> Self {
         Self { missing_instances, ..self }
+    }
+
+    /// The same, which acts on a lost node only after its scheduler has been polled.
+    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+        Self { schedulers, ..self }
     }
 
     pub(in crate::controllers) fn plan(
@@ -56,9 +69,12 @@ impl Replacer {
         let mut cases: BTreeMap<&str, Vec<ReplacementCandidate<'_>>> = BTreeMap::new();
         // Whoever is lost or unhealthy wants attention, so that a healthy fleet is never walked.
         for node in fleet.nodes_wanting_attention() {
-            if let Some(case) = candidate(fleet, node, now_ms)
+            if let Some(mut case) = assess(fleet, node, now_ms)
                 && !case.is_held(&self.drain_backoff, now_ms)
             {
+                if case.is_lost() {
+                    case.protection = self.schedulers.protection(fleet, node, now_ms);
+                }
                 cases.entry(case.instance.pool.as_str()).or_default().push(case);
             }
         }

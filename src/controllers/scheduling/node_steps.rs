@@ -1,8 +1,8 @@
-use navarch_fleet::{Drain, LogTime, Node, SchedulingState};
+use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulingState};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{Eviction, SchedulerNode};
 
-use super::occupation::told;
+use super::{lost_nodes::is_acted_on, occupation::told};
 use crate::controllers::notify::drainer::{accept, finish};
 
 /// So long after its deadline a drain waits for work that was told to end, in milliseconds.
@@ -30,6 +30,7 @@ pub(super) struct NodePlan {
 
 /// Compares a node with what its scheduler says. What somebody else holds there is told, and never changed.
 pub(super) fn plan(
+    fleet: &FleetState,
     node: &Node,
     seen: &SchedulerNode,
     (scheduler, now_ms): (&str, u64),
@@ -61,6 +62,11 @@ pub(super) fn plan(
             (None, Some(resumed(node, scheduler)))
         }
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
+        // A lost node is restarted or replaced once it is idle, so no job may start there. There is no cordon in the fleet that a
+        // resume in the scheduler could lift.
+        (false, _) if is_acted_on(fleet, node) => {
+            ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
+        }
         (false, _) if ours => (Some(Call::Release), None),
         (false, _) => (None, None),
         (true, true) if has_old_reason && drain.is_none_or(|drain| !drain.accepted) => {

@@ -45,8 +45,14 @@ const UNKNOWN_FOR: Duration = Duration::from_secs(30);
 /// Records of nodes in one proposal.
 const RECORDS: usize = 1_000;
 /// Events that reach the scheduler at once, because jobs start or wait by them.
-const CHANGES: &[&str] =
-    &["node-cordoned", "node-uncordoned", "node-draining", "node-health-changed"];
+const CHANGES: &[&str] = &[
+    "node-cordoned",
+    "node-uncordoned",
+    "node-draining",
+    "node-health-changed",
+    "node-lost",
+    "node-found",
+];
 
 /// Looks at every scheduler again and again, has its nodes follow the fleet's, and tells the fleet what people do there.
 pub(in crate::controllers) struct SchedulerNodes {
@@ -64,6 +70,8 @@ pub(in crate::controllers) struct SchedulerNodes {
 struct Memory {
     /// Since when the scheduler does not know a node that is to be drained.
     unknown: BTreeMap<String, Instant>,
+    /// See [`SchedulerView::note_unresponsive`].
+    unresponsive_since_ms: BTreeMap<String, u64>,
     health: HealthConditions,
     /// The newest event that the last look knew of.
     event_index: u64,
@@ -131,7 +139,11 @@ impl Pass {
         let named = schedulers(&fleet);
         let view = match looked {
             Ok((name, snapshot)) => {
-                Ok(Arc::new(matching::view(&fleet, (&self.spec, name), snapshot)))
+                let view = matching::view(&fleet, (&self.spec, name), snapshot);
+                let mut view = SchedulerView { at_ms, ..view };
+                view.note_unresponsive(&fleet, &self.memory.unresponsive_since_ms);
+                self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
+                Ok(Arc::new(view))
             }
             Err(why) => {
                 report.fail(why.clone());
@@ -164,7 +176,7 @@ impl Pass {
         let mut calls = Vec::new();
         for id in view.places.keys() {
             if let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) {
-                let plan = plan(node, seen, (view.name, now_ms));
+                let plan = plan(fleet, node, seen, (view.name, now_ms));
                 calls.push(carry_out(&self.leader, scheduler, &seen.name, plan));
             }
         }

@@ -40,6 +40,10 @@ pub(in crate::controllers) struct SchedulerView {
     /// What people call the scheduler.
     pub(super) name: &'static str,
     pub(super) snapshot: Snapshot,
+    /// When the poll began, in milliseconds of `LogTime`.
+    pub(super) at_ms: u64,
+    /// The lost nodes that do not respond to the scheduler either, and when this leader first saw that.
+    pub(super) unresponsive_since_ms: BTreeMap<String, u64>,
     /// Where in the snapshot a node of the fleet is, by its id.
     pub(super) places: BTreeMap<String, usize>,
     /// Where those are whose machine is gone.
@@ -75,7 +79,17 @@ impl Schedulers {
         pool: &PoolName,
         now_ms: u64,
     ) -> SchedulerAnswer {
-        let Some(spec) = fleet.notifier_of(Some(pool)).filter(|spec| is_scheduler(spec)) else {
+        self.of_any(fleet, Some(pool), now_ms)
+    }
+
+    /// The same for a node or machine that may have no pool, and then has the fleet's scheduler.
+    pub(super) fn of_any(
+        &self,
+        fleet: &FleetState,
+        pool: Option<&PoolName>,
+        now_ms: u64,
+    ) -> SchedulerAnswer {
+        let Some(spec) = fleet.notifier_of(pool).filter(|spec| is_scheduler(spec)) else {
             return SchedulerAnswer::NoScheduler;
         };
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -37,6 +37,7 @@ impl ScriptedScheduler {
             machine_ids: vec![machine_id.to_owned()],
             partitions: vec!["a".to_owned()],
             is_there: true,
+            is_responding: true,
             is_dynamic: true,
             ..SchedulerNode::default()
         });

@@ -3,8 +3,8 @@
 use navarch_proto::{
     api::DecidingEvent,
     fleet::{
-        ApplyFleetSpec, CordonNode, DrainNode, PausePool, RecordVerdict, RejectionCode, ScalePool,
-        SetLevel, proposal::Kind,
+        ApplyFleetSpec, CordonNode, DrainNode, FleetSpec, PausePool, RecordBoot, RecordVerdict,
+        RejectionCode, ScalePool, SetLevel, Settings, proposal::Kind,
     },
 };
 use prost::Message as _;
@@ -143,4 +143,15 @@ fn an_applied_file_says_what_it_changed() {
     let (told, revision) = apply(50, 1);
     assert_eq!(told.as_deref(), Some("max_nodes: 50"));
     assert_eq!(apply(51, revision - 1).0.as_deref(), Some(""));
+}
+
+#[test]
+fn the_boot_timeout_and_boot_records_need_level_2() {
+    let settings = Settings { boot_timeout_ms: 1, ..Settings::default() };
+    let spec = FleetSpec { settings: Some(settings), ..FleetSpec::default() };
+    let apply = Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() });
+    assert_eq!(
+        [apply, Kind::RecordBoot(RecordBoot::default())].map(|kind| required_level(&kind)),
+        [2, 2]
+    );
 }

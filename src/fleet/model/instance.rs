@@ -45,6 +45,8 @@ pub struct Instance {
     pub revision: Revision,
     /// When the order was decided on.
     pub created_at: LogTime,
+    /// When its provider first reported it as running, if that was before its node registered. Not recorded below level 2.
+    pub booted_at: Option<LogTime>,
     /// When its node first registered.
     pub ready_at: Option<LogTime>,
     /// When the present state began.
@@ -106,6 +108,7 @@ impl Instance {
             replaced_by: None,
             revision: Revision(1),
             created_at: now,
+            booted_at: None,
             ready_at: None,
             state_since: now,
             terminated_at: None,

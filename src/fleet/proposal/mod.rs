@@ -44,6 +44,7 @@ mod queue_command;
 mod record_administration;
 mod record_alert;
 mod record_backup;
+mod record_boot;
 mod record_breaker;
 mod record_digest;
 mod record_observed;
@@ -126,6 +127,7 @@ pub(crate) fn apply(
         Kind::RetryPool(proposal) => retry_pool::apply(&proposal, state, context),
         Kind::HoldPool(proposal) => hold_pool::apply(&proposal, state, context),
         Kind::RecordObserved(proposal) => record_observed::apply(&proposal, state),
+        Kind::RecordBoot(proposal) => record_boot::apply(&proposal, state, context),
         Kind::RecordBackup(proposal) => record_backup::apply(proposal, state),
         Kind::ForgiveGpu(proposal) => forgive_gpu::apply(&proposal, state, context),
         Kind::RemovePool(proposal) => remove_pool::apply(&proposal, state, context),

@@ -89,6 +89,7 @@ fn wants(kind: &Kind) -> Wants {
         | Kind::RecordAlert(_)
         | Kind::RecordSchedulerNodes(_)
         | Kind::HoldScaleDown(_)
+        | Kind::RecordBoot(_)
         | Kind::RecordBackup(_) => Wants::Neither,
     }
 }

@@ -68,6 +68,23 @@ struct Taint {
 #[serde(default)]
 struct Status {
     addresses: Vec<Address>,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Condition {
+    r#type: String,
+    status: String,
+}
+
+impl Status {
+    /// The kubelet itself sets Ready to True or False. The node controller sets it to Unknown when the kubelet is silent. Source:
+    /// "Node Status", documentation of Kubernetes.
+    fn kubelet_responds(&self) -> bool {
+        let mut ready = self.conditions.iter().filter(|condition| condition.r#type == "Ready");
+        ready.any(|condition| matches!(condition.status.as_str(), "True" | "False"))
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -95,6 +112,7 @@ impl Node {
             machine_ids: unique(ids.into_iter()),
             hosts: unique(hosts),
             is_there: true,
+            is_responding: status.kubelet_responds(),
             // The kubelet registers the node. So it can be deleted with its machine.
             is_dynamic: true,
             cordoned_by_us: has(TAINT).then_some(annotations.reason),
@@ -154,6 +172,20 @@ mod tests {
         ] {
             assert_eq!(machine_of(provider_id), machine, "{provider_id}");
         }
+    }
+
+    #[test]
+    fn a_node_responds_while_its_kubelet_reports() {
+        for (ready, expected) in [("True", true), ("False", true), ("Unknown", false)] {
+            let conditions = json!([
+                { "type": "NavarchHealthy", "status": "True" },
+                { "type": "Ready", "status": ready },
+            ]);
+            let node =
+                json!({ "metadata": { "name": "a" }, "status": { "conditions": conditions } });
+            assert_eq!(describe(node).is_responding, expected, "{ready}");
+        }
+        assert!(!describe(json!({ "metadata": { "name": "a" } })).is_responding);
     }
 
     /// Without it we would uncordon nodes that a person has cordoned, or never uncordon our own.

@@ -68,6 +68,8 @@ impl Node {
         }
         SchedulerNode {
             is_there,
+            // Source: "Node state codes" in sinfo(1). The flag appears some time before SlurmdTimeout sets the node DOWN.
+            is_responding: is_there && !self.is(&["NOT_RESPONDING"]),
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
             cordoned_by_others,
@@ -112,6 +114,14 @@ mod tests {
         assert_eq!(of(&["IDLE"], "navarch: XID 79"), (None, None), "it works again");
         assert_eq!(of(&["DOWN"], "Not responding"), (None, text("Not responding")));
         assert_eq!(of(&["DOWN"], RELEASED), (None, text("DOWN in Slurm")));
+    }
+
+    #[test]
+    fn a_node_responds_unless_slurm_flags_it() {
+        assert!(seen(&["ALLOCATED"], "").is_responding);
+        assert!(seen(&["MIXED", "DRAIN"], "navarch: no heartbeat").is_responding);
+        assert!(!seen(&["ALLOCATED", "NOT_RESPONDING"], "").is_responding);
+        assert!(!seen(&["DOWN", "NOT_RESPONDING"], "Not responding").is_responding);
     }
 
     /// Without it places for machines that may come would count as idle machines.

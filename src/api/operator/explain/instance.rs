@@ -68,11 +68,7 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             "its set-up over SSH, and then its agent to register; each command and wait has its own limit"
                 .to_owned()
         }
-        InstanceState::PendingRegistration => {
-            let timeout_ms = fleet.settings().registration_timeout_ms;
-            let deadline = instance.state_since.plus_ms(timeout_ms);
-            format!("its agent to register; it fails {}", when(deadline, now))
-        }
+        InstanceState::PendingRegistration => registration(fleet, instance, now),
         InstanceState::Running => "nothing".to_owned(),
         InstanceState::Terminating => {
             "the provider to say that the machine is gone; it is asked again and again".to_owned()
@@ -86,4 +82,17 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             format!("nothing; the record is dropped {}", when(dropped, now))
         }
     }
+}
+
+fn registration(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
+    let timeout_ms = fleet.settings().registration_timeout_ms;
+    if let Some(booted) = instance.booted_at {
+        let deadline = when(booted.plus_ms(timeout_ms), now);
+        return format!("its agent to register; registration_timeout ends {deadline}");
+    }
+    let deadline = when(instance.state_since.plus_ms(fleet.boot_timeout_ms(instance)), now);
+    format!(
+        "its agent to register, within {} s of the provider reporting it as running; boot_timeout ends {deadline}",
+        timeout_ms / 1_000
+    )
 }

@@ -31,6 +31,11 @@ pub(super) fn explain(
             findings.push(finding("scheduler", text.join("; ")));
         }
     }
+    let subject = format!("node/{id}");
+    let alerts = fleet.alerts().filter(|alert| alert.over.is_none() && *alert.subject == *subject);
+    findings.extend(
+        alerts.map(|alert| finding("alert", format!("{}: {}", when(alert.since, now), alert.text))),
+    );
     // What an operator asked for is told already.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
     findings.extend(event.map(|event| finding("event", decided_on(event))));

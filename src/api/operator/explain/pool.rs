@@ -227,7 +227,7 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
     let look = if full {
         "no more nodes may register: raise server.max_registered_nodes, or forget nodes that are gone"
     } else {
-        "look at the machine's image, its agent's log, the agent's token and the firewall"
+        "if the machine booted, look at its image, its agent's log, the agent's token and the firewall"
     };
     let tell = |failures: &LaunchFailures| {
         let LaunchFailures { place, until, last, reason, .. } = failures;

@@ -208,7 +208,7 @@ impl Deadlines {
         assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "and replaced");
     }
 
-    /// A machine that never registers fails one time-out after its purchase; so does the one bought in its place, after a pause.
+    /// A machine that never registers fails one time-out after it is seen running; so does the one bought in its place, after a pause.
     fn check_registration(&self, scene: &Scene) {
         let fleet = scene.fleet();
         let dumb: Vec<String> =
@@ -217,8 +217,11 @@ impl Deadlines {
         let bought = self.since_start(scene, "instance-bought", is_dumb);
         let failed = self.since_start(scene, "instance-failed", is_dumb);
         assert!(failed.len() >= 4, "{failed:?}");
-        for (bought, failed) in bought.iter().zip(&failed) {
-            assert_second("registration", Some(*failed), bought + 10 * MINUTE * 1_000);
+        let booted = self.since_start(scene, "instance-booted", is_dumb);
+        assert!(booted.len() >= failed.len(), "{booted:?}");
+        for ((bought, booted), failed) in bought.iter().zip(&booted).zip(&failed) {
+            assert_second("the first poll", Some(*booted), bought + MINUTE * 1_000);
+            assert_second("registration", Some(*failed), booted + 10 * MINUTE * 1_000);
         }
         for (tries, (failed, bought)) in failed.iter().zip(&bought[1..]).enumerate() {
             let pause_ms = if tries == 0 { 0 } else { (2 * MINUTE * 1_000) << (tries - 1) };

@@ -1,0 +1,111 @@
+use std::{collections::BTreeMap, sync::Arc};
+
+use navarch_fleet::{FleetState, INSTANCE_LABEL, Node, NodeId, SchedulingState};
+use navarch_proto::fleet::{DrainNode, RecordOrphan, proposal::Kind};
+
+use super::ownership::label;
+use crate::{
+    controllers::scheduling::schedulers::Schedulers,
+    provider::{Machine, labels},
+};
+
+/// The pool of an orphan that has no pool label.
+const NO_POOL: &str = "orphans";
+
+/// Decides what must happen before a machine that no open record matches can be terminated.
+pub(super) struct Disposal<'a> {
+    fleet: &'a FleetState,
+    schedulers: &'a Schedulers,
+    now_ms: u64,
+    /// Standalone nodes, by the instance that their agent names.
+    by_instance: BTreeMap<String, &'a Arc<Node>>,
+}
+
+/// Why a machine is not terminated yet.
+pub(super) enum Obstacle {
+    /// Its node has to be drained. The step starts that drain; none: it has begun.
+    Drain(NodeId, Option<Box<Kind>>),
+    /// It is left alone, for this reason.
+    Kept(String),
+}
+
+impl<'a> Disposal<'a> {
+    /// Goes through all nodes.
+    pub(super) fn new(fleet: &'a FleetState, schedulers: &'a Schedulers, now_ms: u64) -> Self {
+        let named = |node: &'a Arc<Node>| {
+            Some((node.inventory().metadata?.labels.remove(INSTANCE_LABEL)?, node))
+        };
+        let by_instance = fleet.nodes().filter(is_standalone).filter_map(named).collect();
+        Self { fleet, schedulers, now_ms, by_instance }
+    }
+
+    /// Returns none if the machine can be terminated now.
+    pub(super) fn obstacle(&self, machine: &Machine) -> Option<Obstacle> {
+        let pool = label(machine, labels::POOL).unwrap_or(NO_POOL);
+        if self.fleet.pool(pool).is_some_and(|pool| pool.paused) {
+            return Some(Obstacle::Kept(format!("pool {pool} is paused")));
+        }
+        let instance = label(machine, labels::INSTANCE).unwrap_or_default();
+        let names = [machine.id.as_str(), machine.name.as_str()];
+        let by_name = names.iter().filter_map(|name| self.fleet.node(name)).find(is_standalone);
+        let Some(node) = by_name.or_else(|| self.by_instance.get(instance).copied()) else {
+            let names = [names[0], names[1], instance];
+            let work = self.schedulers.work_without_node(self.fleet, pool, &names, self.now_ms);
+            return work.map(Obstacle::Kept);
+        };
+        match node.administrative {
+            SchedulingState::Active => {
+                Some(Obstacle::Drain(node.id.clone(), Some(Box::new(drain(node, machine)))))
+            }
+            SchedulingState::Cordoned => Some(Obstacle::Kept(format!(
+                "its node {} is cordoned; drain or uncordon it to have the machine terminated",
+                node.id
+            ))),
+            SchedulingState::Draining(drain) if !drain.drained => {
+                Some(Obstacle::Drain(node.id.clone(), None))
+            }
+            SchedulingState::Draining(_) | SchedulingState::Terminated => None,
+        }
+    }
+}
+
+/// A node that is joined to an instance runs on that instance's machine, even if another cloud has a machine with the same id.
+fn is_standalone(node: &&Arc<Node>) -> bool {
+    node.instance_id.is_none() && !node.is_gone()
+}
+
+/// The drain has no deadline, because nothing is wrong with the machine.
+fn drain(node: &Node, machine: &Machine) -> Kind {
+    Kind::DrainNode(DrainNode {
+        node_id: node.id.to_string(),
+        reason: format!(
+            "machine {} has this cluster's label but no active instance record, and is terminated after the drain",
+            machine.id
+        ),
+        ..DrainNode::default()
+    })
+}
+
+/// Gives an orphan a record, under which it is terminated, or only reports it.
+pub(super) fn record(
+    provider: &str,
+    machine: &Machine,
+    instance_id: String,
+    report_only: bool,
+) -> Kind {
+    let named = label(machine, labels::INSTANCE).unwrap_or("none");
+    Kind::RecordOrphan(RecordOrphan {
+        instance_id,
+        pool: label(machine, labels::POOL).unwrap_or(NO_POOL).to_owned(),
+        provider: provider.to_owned(),
+        provider_ref: machine.id.clone(),
+        region: machine.region.clone(),
+        zone: machine.zone.clone(),
+        instance_type: machine.instance_type.clone(),
+        reason: format!(
+            "machine {} of {provider} has this cluster's label, but no instance record matches it (its instance label: {named})",
+            machine.id
+        ),
+        report_only,
+    })
+}

@@ -1,0 +1,107 @@
+//! The part of the orphan sweep that fails records whose machine is gone.
+
+use futures::future::join_all;
+use navarch_fleet::{FleetState, Instance};
+use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
+
+use super::{
+    listing_history::Absence,
+    orphans::{Orphans, PATIENCE},
+};
+use crate::{
+    controllers::breaker::breaker_check::BreakerCheck,
+    leader::{LeaderSession, Report},
+    liveness,
+    provider::{Machine, MachineState},
+};
+
+/// Machines that the provider is asked about by name after one listing; the rest is asked about after the next.
+const LOOKS_AT_ONCE: usize = 32;
+
+impl Orphans {
+    /// A machine that two listings do not show is gone once the provider says so of it by name, and its agent is
+    /// silent. Breakers stop this as long as it is in doubt.
+    pub(super) async fn fail_vanished(
+        &mut self,
+        leader: &LeaderSession,
+        name: &str,
+        absent: Vec<Absence>,
+        report: &mut Report,
+    ) {
+        let fleet = leader.view().fleet;
+        let Ok(provider) = self.providers.get(&fleet, name) else { return };
+        let absent = &absent[..absent.len().min(LOOKS_AT_ONCE)];
+        let sights = absent.iter().map(async |Absence { instance, .. }| {
+            let reference = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
+            provider.heed(provider.acquire().await.get(reference).await)
+        });
+        let clock = leader.store().clock();
+        let Ok(sights) = clock.timeout(PATIENCE, join_all(sights)).await else {
+            return report.fail(format!("{name} does not say whether machines are gone"));
+        };
+        let (mut steps, mut stopped) = (Vec::new(), 0);
+        let fleet = leader.view().fleet;
+        let breaker_check =
+            BreakerCheck::new(&fleet, (&self.liveness, &self.missing_instances), leader.now_ms());
+        for (Absence { instance, lasting }, sight) in absent.iter().zip(sights) {
+            let ended = match sight {
+                Ok(Some(machine)) if machine.state != MachineState::Terminated => continue,
+                Ok(machine) => machine,
+                Err(error) => {
+                    report.fail(format!("looking for {}: {error}", instance.id));
+                    continue;
+                }
+            };
+            let is_certain = fleet.level() > 0 && (ended.is_some() || *lasting);
+            if self.beats(&fleet, instance, leader.now_ms()) {
+                continue;
+            }
+            if !is_certain && breaker_check.is_stopped(instance) {
+                stopped += 1;
+            } else {
+                steps.push(gone(instance, is_certain, ended.as_ref()));
+            }
+        }
+        if stopped > 0 {
+            report.summary = format!(
+                "{stopped} machines of {name} are gone, and breakers stop their replacement"
+            );
+        }
+        let _ = leader.carry_out(steps, report).await;
+    }
+
+    fn beats(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
+        let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return false };
+        let told_ms = self.liveness.of(node.number).told_interval_ms;
+        let timeout_ms = liveness::timeout_ms(fleet.settings(), told_ms);
+        let heard_ms = self
+            .liveness
+            .last_seen_ms(fleet, node.number)
+            .max(node.registered_at.as_ms())
+            .max(self.liveness.session_opened_ms());
+        heard_ms.saturating_add(timeout_ms) > now_ms
+    }
+}
+
+fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind {
+    let provider = &instance.provider;
+    let machine = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
+    let reason = if ended.is_some() {
+        format!("provider {provider} says that its machine {machine} has ended")
+    } else {
+        format!(
+            "provider {provider} no longer has its machine {machine}: two listings lack it, and it is not found by its id"
+        )
+    };
+    let kind = if is_certain { FailureKind::Ended } else { FailureKind::Vanished };
+    Kind::FailInstance(FailInstance {
+        instance_id: instance.id.as_str().to_owned(),
+        kind: kind.into(),
+        reason,
+        ended_ms: ended
+            .and_then(|one| one.terminated_at_ms)
+            .filter(|_| is_certain)
+            .unwrap_or_default(),
+        instance_revision: instance.revision.0,
+    })
+}

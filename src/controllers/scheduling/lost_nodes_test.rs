@@ -1,0 +1,207 @@
+//! A machine whose agent is gone keeps its jobs.
+
+use std::sync::Arc;
+
+use navarch_fleet::InstanceState;
+use navarch_proto::{
+    api::{NodeMetadata, RegisterNodeRequest},
+    fleet::{
+        ClearLost, DeclareLost, NotifierSpec, PoolSpec, RecordBoot, RegisterNode, SlurmSpec,
+        proposal::Kind,
+    },
+};
+
+use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
+use crate::{
+    controllers::{
+        cleanup::orphans::Orphans,
+        notify::alerts::Alerts,
+        provisioning::stale_instances::StaleInstances,
+        replacement::replacer::Replacer,
+        testing::{TestFleet, machine, pool, scheduler::ScriptedScheduler, spec},
+    },
+    leader::Controller,
+    provider::{Machine, MachineState, labels},
+};
+
+struct World {
+    fleet: TestFleet,
+    slurm: Arc<ScriptedScheduler>,
+    /// The poll comes last, so the others act first on what happened since the previous one.
+    controllers: Vec<Box<dyn Controller>>,
+}
+
+impl World {
+    /// Ten machines that have joined Slurm as `n1` to `n10`.
+    async fn new(pool: PoolSpec) -> Self {
+        let slurm =
+            Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
+        let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() };
+        let fleet = TestFleet::with_spec(spec(vec![PoolSpec { notifier: Some(notifier), ..pool }]));
+        fleet.raise_level_to(2);
+        let mut world = Self { fleet, slurm: Arc::default(), controllers: Vec::new() };
+        for number in 1..=10 {
+            world.fleet.bought(&format!("i{number}"), "a");
+            let metadata = NodeMetadata { boot_id: "boot".to_owned(), ..NodeMetadata::default() };
+            let (node_id, metadata) = (format!("m-i{number}"), Some(metadata));
+            let request = Some(RegisterNodeRequest { node_id, metadata, ..Default::default() });
+            world.fleet.accept(Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+            world.slurm.join(&format!("n{number}"), &format!("i{number}"));
+        }
+        world.start_controllers();
+        world.fleet.advance(600).await;
+        world.run(5).await;
+        world
+    }
+
+    fn start_controllers(&mut self) {
+        let TestFleet { liveness, providers, .. } = &self.fleet;
+        let (liveness, providers) = (|| Arc::clone(liveness), || Arc::clone(providers));
+        let schedulers = Schedulers::default();
+        self.controllers = vec![
+            Box::new(Replacer::new(providers(), liveness()).asking(schedulers.clone())),
+            Box::new(StaleInstances::new(liveness(), providers()).asking(schedulers.clone())),
+            Box::new(Orphans::new(liveness(), providers()).asking(schedulers.clone())),
+            Box::new(Alerts::default().with_source(Box::new(schedulers.clone()))),
+            Box::new(SchedulerNodes::new(Arc::new(self.slurm.notifiers()), schedulers)),
+        ];
+    }
+
+    /// Runs a pass of each controller every 5 s. All agents but that of `m-i1` send heartbeats.
+    async fn run(&mut self, seconds: u64) {
+        for _ in 0..seconds / 5 {
+            (2..=10).for_each(|number| self.fleet.beat(&format!("m-i{number}"), 50.0));
+            for controller in &mut self.controllers {
+                self.fleet.reconcile(&mut **controller);
+            }
+            self.fleet.advance(5).await;
+        }
+    }
+
+    fn lose_agent(&self) {
+        self.fleet.accept(Kind::DeclareLost(DeclareLost {
+            node_id: "m-i1".to_owned(),
+            node_revision: self.fleet.node("m-i1").revision.0,
+            reason: "no heartbeat".to_owned(),
+            ..DeclareLost::default()
+        }));
+    }
+
+    /// Whether a restart or a replacement of the machine has begun.
+    fn is_touched(&self) -> bool {
+        let instance = self.fleet.instance("i1");
+        !self.fleet.fleet().commands_of("m-i1").is_empty()
+            || instance.replaced_by.is_some()
+            || instance.state != InstanceState::Running
+    }
+
+    fn alerts(&self) -> Vec<String> {
+        let fleet = self.fleet.fleet();
+        fleet.alerts().filter(|one| one.over.is_none()).map(|one| one.text.to_string()).collect()
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_job_on_a_responding_node_runs_to_its_end() {
+    // With a restart first, and with a replacement at once.
+    for repair in [vec![], vec!["reset-gpu".to_owned()]] {
+        let mut world = World::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
+        world.slurm.run("n1", &["job 17"]);
+        world.lose_agent();
+        world.run(3_600).await;
+        world.start_controllers();
+        world.run(60).await;
+        assert!(!world.is_touched());
+        assert_eq!(world.slurm.take_calls(), ["hold n1: no heartbeat"]);
+        let text = "node m-i1 sends no heartbeats, and is neither restarted nor replaced: Slurm reports it as alive and running \
+                    job 17; check the agent on the machine";
+        assert_eq!(world.alerts(), [text]);
+        assert_eq!(world.fleet.events("alert"), ["alert-firing"], "also with a new leader");
+        assert_eq!(&*world.fleet.fleet().pool("a").unwrap().replacement_held, text);
+        world.slurm.run("n1", &[]);
+        world.run(10).await;
+        assert!(world.is_touched());
+        assert_eq!(world.alerts(), [""; 0]);
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_job_that_starts_just_before_the_cordon_is_seen() {
+    let mut world = World::new(pool("a", 10, 10)).await;
+    world.lose_agent();
+    world.run(5).await;
+    world.slurm.run("n1", &["job 17"]);
+    world.run(60).await;
+    assert!(!world.is_touched());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn nothing_is_touched_while_the_scheduler_does_not_respond() {
+    let mut world = World::new(pool("a", 10, 10)).await;
+    world.slurm.silence(true);
+    world.lose_agent();
+    world.run(1_800).await;
+    assert!(!world.is_touched());
+    assert!(world.alerts()[0].ends_with("its jobs are unknown (Slurm: slurmctld does not answer)"));
+    world.slurm.silence(false);
+    world.run(15).await;
+    assert!(world.is_touched());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn work_on_a_dead_machine_is_waited_for_from_when_it_stopped_responding() {
+    let mut world = World::new(pool("a", 10, 10)).await;
+    world.slurm.run("n1", &["job 17"]);
+    world.lose_agent();
+    world.run(1_800).await;
+    world.slurm.change("n1", |node| node.is_responding = false);
+    world.run(900).await;
+    assert!(!world.is_touched());
+    world.run(10).await;
+    assert!(world.is_touched());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_node_is_released_when_its_agent_returns() {
+    let mut world = World::new(pool("a", 10, 10)).await;
+    world.slurm.run("n1", &["job 17"]);
+    world.lose_agent();
+    world.run(30).await;
+    let (node_id, seen_ms) = ("m-i1".to_owned(), world.fleet.now_ms());
+    world.fleet.accept(Kind::ClearLost(ClearLost { node_id, seen_ms }));
+    world.run(10).await;
+    assert_eq!(world.slurm.take_calls(), ["hold n1: no heartbeat", "release n1"]);
+    assert_eq!(world.alerts(), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_pool_without_repairs_gets_the_alert_but_no_cordon() {
+    let mut world = World::new(PoolSpec { auto_replace: false, ..pool("a", 10, 10) }).await;
+    world.slurm.run("n1", &["job 17"]);
+    world.lose_agent();
+    world.run(30).await;
+    assert_eq!((world.slurm.take_calls().len(), world.alerts().len()), (0, 1));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_machine_whose_agent_never_registered_keeps_its_job() {
+    let mut world = World::new(pool("a", 10, 11)).await;
+    world.fleet.bought("new", "a");
+    world.fleet.accept(Kind::RecordBoot(RecordBoot { instance_id: "new".to_owned() }));
+    let labels = [(labels::CLUSTER, "cluster-1"), (labels::POOL, "a")];
+    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let orphan = Machine { labels, ..machine("stray", MachineState::Running) };
+    world.fleet.clouds["other"].list_from_now(vec![orphan]);
+    for machine in ["m-new", "stray"] {
+        world.slurm.join(machine, machine);
+        world.slurm.run(machine, &["job 18"]);
+    }
+    let ended =
+        |world: &World| ["instance-failed", "orphan"].map(|kind| world.fleet.events(kind).len());
+    world.run(1_200).await;
+    assert_eq!(ended(&world), [0, 0]);
+    world.slurm.run("m-new", &[]);
+    world.slurm.run("stray", &[]);
+    world.run(80).await;
+    assert_eq!(ended(&world), [1, 1]);
+}

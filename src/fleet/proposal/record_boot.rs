@@ -1,0 +1,30 @@
+use navarch_proto::fleet::{Accepted, RecordBoot};
+
+use super::shared;
+use crate::{
+    event::{Context, Event, EventKind, Subject},
+    limits::MAX_REASON_BYTES,
+    model::InstanceState,
+    outcome::Refusal,
+    state::FleetState,
+    text::stored,
+};
+
+/// Records the start of the registration timeout. Only the first report counts. Needs level 2.
+pub(super) fn apply(
+    proposal: &RecordBoot,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let instance = shared::instance(state, &proposal.instance_id)?;
+    let id = instance.id.as_str();
+    if instance.state == InstanceState::PendingRegistration && instance.booted_at.is_none() {
+        let reason = "its provider reports it as running";
+        context.emit(Event::new(EventKind::InstanceBooted, Subject::Instance(id)).reason(reason));
+        state.instances.update(id, |record| {
+            record.booted_at = Some(context.now);
+            record.status_message = stored(reason, MAX_REASON_BYTES);
+        });
+    }
+    Ok(shared::accepted_instance(state, id))
+}
