@@ -154,7 +154,9 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));
         object.insert("voters".to_owned(), json!(redundancy.voters()));
-        object.insert("voters_heard".to_owned(), json!(redundancy.reachable()));
+        // Programs read this released field as a number. A follower receives no responses, so it counts only the leader.
+        let heard = redundancy.reachable().unwrap_or(usize::from(overview.group.leader_id != 0));
+        object.insert("voters_heard".to_owned(), json!(heard));
         object.insert("quorum".to_owned(), json!(redundancy.needed()));
         object.insert("failure_tolerance".to_owned(), json!(tolerance));
     }

@@ -136,7 +136,7 @@ async fn follower_without_a_leader_reports_unknown_redundancy() {
     let (code, text) = run(address, "status");
     assert!(code == 4 && text.contains(&line) && !text.contains(" of 3"), "{code}: {text}");
     let (_, json) = run(address, "status -o json");
-    assert!(json.contains(r#""voters_heard": null"#), "{json}");
+    assert!(json.contains(r#""failure_tolerance": null"#), "{json}");
     assert!(!get(address, "/metrics").await.contains("navarch_raft_live_voters"));
 }
 
