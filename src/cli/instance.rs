@@ -26,7 +26,7 @@ pub(crate) enum InstanceCommand {
         /// The instance, by our id or by its provider's
         instance_id: String,
     },
-    /// Take a machine that runs already into a pool, without buying it and without touching its work
+    /// Take a running machine into a pool; it keeps its work
     Adopt(AdoptArguments),
     /// Give a rented machine back, after its node is drained
     #[command(alias = "delete")]

@@ -48,7 +48,10 @@ impl FleetState {
             ));
         }
         let is_tried = |one: &&Arc<Instance>| {
-            one.is_live() && one.created_at >= *since && one.launch_place() == *place
+            one.is_live()
+                && !one.adopted
+                && one.created_at >= *since
+                && one.launch_place() == *place
         };
         let tried = self.instances_in_pool(pool).find(is_tried)?;
         Some(format!(
@@ -67,6 +70,7 @@ impl FleetState {
         self.instances_in_pool(pool).find(|one| {
             let ready = one.ready_at.filter(|ready| *ready > failures.since);
             ready.is_some_and(|ready| ready.plus_ms(self.settings.min_ready_ms) <= now)
+                && !one.adopted
                 && self.is_well(one)
                 && one.launch_place() == failures.place
         })

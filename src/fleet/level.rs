@@ -23,6 +23,7 @@ pub const HIGHEST_LEVEL: u32 = 2;
 #[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
+        Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
         // The replicas are asked whether they know the next level; the group itself is still below it.
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
         Kind::PausePool(pause) => u32::from(pause.until_ms != 0 || pause.pool_revision != 0),

@@ -80,7 +80,7 @@ pub trait Provider: Send + Sync {
         None
     }
 
-    /// Puts labels on a machine that has none of ours.
+    /// Adds labels to a running machine, or changes their values. Its other labels stay. Adoption needs this.
     ///
     /// # Errors
     ///
@@ -91,7 +91,8 @@ pub trait Provider: Send + Sync {
         labels: &BTreeMap<String, String>,
     ) -> Result<(), ProviderError> {
         let _ = (provider_ref, labels);
-        Err(ProviderError::Invalid("the provider cannot change the labels of a machine".to_owned()))
+        let message = "this provider type cannot tag a running machine (type aws can)";
+        Err(ProviderError::Invalid(message.to_owned()))
     }
 
     /// What can be rented at present, with prices.

@@ -1,5 +1,6 @@
 //! `navarch.OperatorService`: pools, breakers, GPUs that were given up on, the fleet's configuration, node commands, journal and status.
 
+mod adopt_instance;
 mod adopt_mode;
 mod apply_fleet;
 mod backup_status;
@@ -32,6 +33,7 @@ mod watch_events;
 
 pub(crate) use self::providers::ProviderSource;
 pub(super) use self::{
+    adopt_instance::adopt_instance,
     apply_fleet::apply_fleet,
     clear_rule_verdicts::clear_rule_verdicts,
     end_adoption::end_adoption,
@@ -51,7 +53,7 @@ pub(super) use self::{
     list_pools::list_pools,
     override_breaker::{override_breaker, reset_breaker},
     pause_pool::{level_of_pause, pause_pool},
-    providers::{adopt_instance, check_provider, list_instance_types},
+    providers::{check_provider, list_instance_types},
     repair_node::repair_node,
     report_pool_metrics::report_pool_metrics,
     retry_pool::retry_pool,

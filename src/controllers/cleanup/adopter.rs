@@ -113,6 +113,7 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
         instance_type: machine.instance_type.clone(),
         price_per_hour: machine.price_per_hour,
         created_ms: machine.created_at_ms.filter(|_| fleet.level() > 0).unwrap_or_default(),
+        by_operator: false,
     }))
 }
 

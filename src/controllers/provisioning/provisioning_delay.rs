@@ -14,7 +14,7 @@ pub(in crate::controllers) const DEFAULT_DELAY_MS: u64 = 300_000;
 pub(in crate::controllers) fn provisioning_delay_ms(fleet: &FleetState, pool: &str) -> u64 {
     let mut last = BinaryHeap::with_capacity(COUNTED + 1);
     for instance in fleet.instances_in_pool(pool).rev().take(LOOKED_AT) {
-        let Some(ready_at) = instance.ready_at else { continue };
+        let Some(ready_at) = instance.ready_at.filter(|_| !instance.adopted) else { continue };
         let delay_ms = ready_at.as_ms().saturating_sub(instance.created_at.as_ms());
         last.push(Reverse((ready_at, delay_ms)));
         if last.len() > COUNTED {

@@ -31,7 +31,13 @@ fn step(
     let since = instance.ready_at.unwrap_or(instance.state_since);
     let commands = fleet.commands_of(node.id.as_str());
     let mut checks = commands.iter().rev().filter(|command| is_check(command, since));
-    let Some(check) = checks.next() else {
+    let check = checks.next();
+    // The snapshot does not show what such a machine did afterwards, so it may have work by now.
+    let is_failed = check.is_some_and(|check| check.state == CommandState::Failed);
+    if instance.rented_from().as_ms() < fleet.restored_ms() && !is_failed {
+        return Some(serve(node, &format!("{name} is skipped: it ran before the restore")));
+    }
+    let Some(check) = check else {
         return Some(Kind::QueueCommand(order(node, (name, since), now_ms)));
     };
     match check.state {

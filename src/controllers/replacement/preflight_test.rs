@@ -3,7 +3,7 @@
 use navarch_fleet::{InstanceState, SchedulingState};
 use navarch_proto::{
     api::CommandResult,
-    fleet::{AcknowledgeCommand, ApplyFleetSpec, CordonNode, SetLevel},
+    fleet::{AcknowledgeCommand, ApplyFleetSpec, BeginAdoption, CordonNode, EndAdoption, SetLevel},
 };
 
 use super::*;
@@ -69,4 +69,23 @@ async fn an_operators_cordon_outlasts_the_check() {
     world.accept(Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() }));
     assert_eq!(planned(&world), [""; 0]);
     assert_eq!(world.node("m-a1").administrative, SchedulingState::Cordoned);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_machine_from_before_a_restore_gets_no_preflight() {
+    let world = joined().await;
+    world.advance(1).await;
+    let (machine_tag, restored_ms) = ("cluster-1".to_owned(), world.now_ms());
+    world.accept(Kind::BeginAdoption(BeginAdoption {
+        machine_tag,
+        snapshot_index: 1,
+        restored_ms,
+    }));
+    world.accept(Kind::EndAdoption(EndAdoption {}));
+    world.running("a2", "a");
+    beat(&world);
+    world.reconcile(&mut replacer(&world));
+    assert_eq!(world.node("m-a1").administrative, SchedulingState::Active);
+    let checks = |node| world.fleet().commands_of(node).len();
+    assert_eq!([checks("m-a1"), checks("m-a2")], [0, 1], "only the new machine is checked");
 }

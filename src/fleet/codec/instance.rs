@@ -36,6 +36,7 @@ pub(super) fn to_record(instance: &Instance) -> fleet::InstanceRecord {
         rented_ms: ms_or_zero(instance.rented_at),
         gpu_count: instance.gpu_count,
         failure: instance.failure.into(),
+        adopted: instance.adopted,
         replaced_by: text_of(instance.replaced_by.as_ref()),
         ordered: instance.ordered.as_ref().map(|ordered| fleet::OrderedLocation {
             region: ordered.region.to_string(),
@@ -76,6 +77,7 @@ pub(super) fn from_record(
         rented_at: LogTime::optional(record.rented_ms),
         gpu_count: record.gpu_count,
         failure: known("failure", record.failure)?,
+        adopted: record.adopted,
     })
 }
 

@@ -1,5 +1,6 @@
 //! Tests of the whole state machine: scenarios of the rules, and properties of random histories.
 
+mod adopted_machines;
 mod adoption;
 mod backups;
 mod breaker_steps;

@@ -63,6 +63,9 @@ pub struct Instance {
     pub gpu_count: u32,
     /// Why it failed; unspecified: it did not.
     pub failure: FailureKind,
+    /// Whether the machine may have had work before its node joined: an operator adopted it, or it was found after a restore. Rules
+    /// for new machines, such as the preflight, do not apply to it. Always false below level 2.
+    pub adopted: bool,
 }
 
 /// Where a machine was ordered.
@@ -117,6 +120,7 @@ impl Instance {
             rented_at: None,
             gpu_count: 0,
             failure: FailureKind::Unspecified,
+            adopted: false,
         }
     }
 

@@ -1,19 +1,21 @@
-use navarch_proto::fleet::{Accepted, AdoptMachine, RecordPurchase};
+use std::sync::Arc;
 
-use super::{matching, record_purchase, repurchases, shared};
+use navarch_proto::fleet::{Accepted, AdoptMachine, RecordPurchase, ScalePool};
+
+use super::{adoption_check, matching, record_purchase, repurchases, scale_pool, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, ProviderRef},
     limits::MAX_REASON_BYTES,
-    model::{Instance, InstanceState},
+    model::{Cooldown, Instance, InstanceState, Pool},
     outcome::Refusal,
     state::FleetState,
     text::stored,
-    time::LogTime,
+    time::{LogTime, ms_or_zero},
 };
 
-/// A machine bears our label and the records do not know it: it becomes one, in the pool that it was bought for,
-/// whatever that pool's maximum is. Under a record of its own it is the answer to that record's order.
+/// Records a machine that already runs. An operator's adoption must fit the pool. A machine that was found by its labels after a
+/// restore joins the pool that it was launched for, whatever that pool's maximum is, or answers its own open launch request.
 pub(super) fn apply(
     proposal: &AdoptMachine,
     state: &mut FleetState,
@@ -22,6 +24,9 @@ pub(super) fn apply(
     let id = InstanceId::new(&proposal.instance_id)?;
     let before = state.instances.get(id.as_str()).map(|known| known.revision);
     match before {
+        Some(_) if proposal.by_operator => {
+            return Err(Refusal::already_exists(format!("instance {id} exists already")));
+        }
         Some(_) => drop(record_purchase::apply(&purchase(proposal), state, context)?),
         None => insert(&id, proposal, state, context)?,
     }
@@ -52,7 +57,12 @@ fn insert(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<(), Refusal> {
+    let target = proposal.by_operator.then(|| adoption_check::target(state, proposal));
+    let target = target.transpose()?;
     let instance = checked(id, proposal, state, context)?;
+    if let Some(target) = target {
+        make_room(proposal, target, state, context)?;
+    }
     let reason = instance.status_message.clone();
     let event = Event::new(EventKind::InstanceAdopted, Subject::Instance(id.as_str()))
         .reason(&reason)
@@ -67,6 +77,32 @@ fn insert(
     if let Some(node_id) = matching::waiting_node(state, &instance) {
         matching::join(state, context, &node_id, &instance);
     }
+    Ok(())
+}
+
+/// Sets the pool's target, and starts its scale-down cooldown so that the autoscaler does not undo the adoption at once.
+fn make_room(
+    proposal: &AdoptMachine,
+    target: u32,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<(), Refusal> {
+    let pool = shared::pool(state, &proposal.pool)?;
+    if target != pool.target {
+        let scale = ScalePool {
+            pool: proposal.pool.clone(),
+            target,
+            hold_until_ms: ms_or_zero(pool.hold_until),
+            reason: format!("machine {} was adopted", proposal.provider_ref),
+        };
+        scale_pool::apply(&scale, state, context)?;
+    }
+    let pool = shared::pool(state, &proposal.pool)?;
+    let spec = state.pool_spec(&proposal.pool);
+    let down = spec.and_then(|spec| Cooldown::begin(spec, context.now).down);
+    let cooldown = Cooldown { down: down.max(pool.cooldown.down), ..pool.cooldown };
+    let after = Pool { cooldown, revision: pool.revision.next(), ..(*pool).clone() };
+    state.pools.insert(pool.name.clone(), Arc::new(after));
     Ok(())
 }
 
@@ -102,6 +138,7 @@ fn checked(
         rented_at: LogTime::optional(proposal.created_ms)
             .filter(|_| state.level() > 0)
             .map(|at| at.min(context.now)),
+        adopted: state.level() >= 2,
         ..Instance::begin(id.clone(), pool.name.clone(), place, begun, context.now)
     })
 }

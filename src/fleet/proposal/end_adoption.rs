@@ -25,8 +25,13 @@ pub(super) fn apply(
         .in_state(InstanceState::PendingRegistration)
         .map(|instance| instance.id.clone())
         .collect();
+    // These machines were launched before the restore, so they may have work when their agents register.
+    let adopted = state.level() >= 2;
     for id in waiting {
-        state.instances.update(id.as_str(), |instance| instance.state_since = context.now);
+        state.instances.update(id.as_str(), |instance| {
+            instance.state_since = context.now;
+            instance.adopted = adopted;
+        });
     }
     Ok(Accepted::default())
 }

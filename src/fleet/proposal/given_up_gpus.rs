@@ -16,6 +16,7 @@ use crate::{
     repairs::RepairAction,
     state::FleetState,
     text::stored,
+    time::LogTime,
 };
 
 /// Remembers the GPUs of an instance's node, but for those that another living node reports as well: they may be that one's.
@@ -54,22 +55,14 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
     if state.given_up_gpus.is_empty() || state.adoption.is_some() {
         return;
     }
-    let Some(instance) = state.instances.get(id).filter(|one| one.state == InstanceState::Running)
-    else {
-        return;
-    };
+    // An adopted machine may have work, which a failure would end without a drain.
+    let is_new = |one: &&Arc<Instance>| one.state == InstanceState::Running && !one.adopted;
+    let Some(instance) = state.instances.get(id).filter(is_new) else { return };
     let instance = Arc::clone(instance);
     let Some(node) = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str())) else {
         return;
     };
-    let remembered = |uuid: &String| {
-        let known = state.given_up_gpus.get(uuid.as_str());
-        known.is_some_and(|known| known.gpu.until > context.now)
-    };
-    let node_id = node.id.clone();
-    let identifies = |uuid: &String| !is_shared(state, &node_id, uuid);
-    let known = uuids(node).into_iter().find(remembered);
-    let Some(uuid) = known.filter(identifies) else { return };
+    let Some(uuid) = quarantined(state, node, context.now) else { return };
     if state.repairs_host_of(node) {
         // A reservation would sell the same host again.
         let node = Arc::clone(node);
@@ -94,6 +87,15 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
     );
     fail_instance::fail(state, context, &instance, (kind, after, &reason));
     fail_instance::open_backoff(state, context, &instance, kind);
+}
+
+/// Returns the UUID of a GPU of `node` that is in quarantine.
+pub(super) fn quarantined(state: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    let remembered = |uuid: &String| {
+        let known = state.given_up_gpus.get(uuid.as_str());
+        known.is_some_and(|known| known.gpu.until > now)
+    };
+    uuids(node).into_iter().find(remembered).filter(|uuid| !is_shared(state, &node.id, uuid))
 }
 
 /// Whether another living node reports the same GPU, so that its UUID identifies nothing: agents that make UUIDs up give all nodes the

@@ -40,7 +40,9 @@ pub(super) fn note(
     instance: &Instance,
     reason: &str,
 ) {
-    let Some(pool) = state.pools.get(instance.pool.as_str()).map(Arc::clone) else { return };
+    // The failure of an adopted machine says nothing about what a launch would bring.
+    let pool = state.pools.get(instance.pool.as_str()).filter(|_| !instance.adopted);
+    let Some(pool) = pool.map(Arc::clone) else { return };
     let place = instance.launch_place();
     let known = pool.launch_failures.iter().position(|one| one.place == place);
     let before = known.map(|index| &pool.launch_failures[index]);
@@ -77,6 +79,7 @@ fn serves_beside(state: &FleetState, instance: &Instance) -> bool {
     state.instances.in_pool(instance.pool.as_str()).any(|other| {
         other.ready_at.is_some_and(|ready| ready >= instance.created_at)
             && other.id != instance.id
+            && !other.adopted
             && state.is_well(other)
             && other.launch_place() == place
     })

@@ -127,7 +127,10 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         .reason(reason)
         .change("state", instance.state, InstanceState::Running);
     context.emit(event);
+    // A machine that was still booting when the snapshot was taken may have had work ever since.
+    let is_adopted = instance.adopted || (state.level() >= 2 && state.adoption.is_some());
     state.instances.update(instance.id.as_str(), |instance| {
+        instance.adopted = is_adopted;
         instance.enter(InstanceState::Running, context.now);
         instance.status_message = stored(reason, MAX_REASON_BYTES);
     });
@@ -136,12 +139,15 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         state.instances.get(instance.id.as_str()).and_then(|one| one.node_id.clone())
     {
         missing_gpus::check(state, context, &node_id);
-        await_preflight(state, context, &node_id);
-        spares::reserve_if_surplus(state, context, node_id.as_str());
+        // Both of these cordon the node, on the assumption that it has no work yet.
+        if !is_adopted {
+            await_preflight(state, context, &node_id);
+            spares::reserve_if_surplus(state, context, node_id.as_str());
+        }
     }
     // Bought and well: what the provider hands out there is as good as any again.
     let runs = state.instances.get(instance.id.as_str());
-    if runs.is_some_and(|one| one.state == InstanceState::Running) {
+    if !is_adopted && runs.is_some_and(|one| one.state == InstanceState::Running) {
         record_purchase::clear_backoff(state, instance, |backoff| backoff.bad_gpu);
     }
 }

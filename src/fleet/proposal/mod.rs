@@ -9,6 +9,7 @@
 mod accept_drain;
 mod acknowledge_command;
 mod adopt_machine;
+mod adoption_check;
 mod apply_fleet_spec;
 mod begin_adoption;
 mod breaker_changes;

@@ -31,6 +31,7 @@ enum Wants {
 
 fn wants(kind: &Kind) -> Wants {
     match kind {
+        Kind::AdoptMachine(adopt) if adopt.by_operator => Wants::Neither,
         Kind::DeclareLost(_)
         | Kind::RequestInstance(_)
         | Kind::RecordPurchase(_)

@@ -6,6 +6,7 @@
 //! | `provider.rs` | the questions |
 //! | `ec2.rs` | one call: signed, answered or refused |
 //! | `launch.rs` | from an order to the parameters of `RunInstances` |
+//! | `tags.rs` | tags for a machine that is adopted |
 //! | `wire.rs` | answers |
 //! | `conclude.rs` | from its errors to ours |
 //! | `credentials.rs` | the access key: of the environment, a file, or the machine's role |
@@ -17,6 +18,7 @@ mod ec2;
 mod launch;
 mod provider;
 mod signature;
+mod tags;
 mod wire;
 
 pub(super) use provider::AwsProvider;

@@ -354,15 +354,11 @@ impl Provider for AwsProvider {
         provider_ref: &str,
         labels: &BTreeMap<String, String>,
     ) -> Result<(), ProviderError> {
-        let mut parameters = vec![("ResourceId.1".to_owned(), provider_ref.to_owned())];
-        for (number, (key, value)) in (1..).zip(labels) {
-            parameters.push((format!("Tag.{number}.Key"), key.clone()));
-            parameters.push((format!("Tag.{number}.Value"), value.clone()));
-        }
-        let region =
-            self.get(provider_ref).await?.map(|machine| machine.region).unwrap_or_default();
-        let change = Purpose::Change { session: 0 };
-        self.ec2.call::<Done>(&region, "CreateTags", &parameters, change).await.map(drop)
+        let region = match self.places(provider_ref).as_slice() {
+            [only] => only.clone(),
+            _ => self.get(provider_ref).await?.map(|machine| machine.region).unwrap_or_default(),
+        };
+        super::tags::create(&self.ec2, &region, provider_ref, labels).await
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {

@@ -103,6 +103,11 @@ pub(super) struct Instance {
 }
 
 impl Instance {
+    /// Whether the instance is stopped or stopping, which [`MachineState`] cannot express.
+    pub(super) fn is_stopped(&self) -> bool {
+        matches!(self.instance_state.name.as_str(), "stopping" | "stopped")
+    }
+
     pub(super) fn into_machine(self, region: &str, prices: &BTreeMap<String, f64>) -> Machine {
         let labels: BTreeMap<_, _> =
             self.tag_set.items.into_iter().map(|tag| (tag.key, tag.value)).collect();

@@ -1,0 +1,116 @@
+//! When an operator may adopt a machine. Each refusal prevents a launch or a termination that the adoption would cause.
+
+use navarch_proto::fleet::{AdoptMachine, Rejection};
+
+use super::{given_up_gpus, set_pool_target::check_target, shared};
+use crate::{
+    model::{Pool, SchedulingState},
+    outcome::Refusal,
+    state::FleetState,
+};
+
+impl FleetState {
+    /// Returns the target that the pool has after an operator's adoption. Only the pool, the provider and the provider's id of the
+    /// machine are read from `proposal`.
+    ///
+    /// # Errors
+    ///
+    /// What the log would answer: the machine has a record, its node is not fit for work, or the pool has no room.
+    pub fn check_adoption(&self, proposal: &AdoptMachine) -> Result<u32, Rejection> {
+        target(self, proposal).map_err(|refusal| refusal.rejection)
+    }
+}
+
+/// See [`FleetState::check_adoption`].
+pub(super) fn target(state: &FleetState, proposal: &AdoptMachine) -> Result<u32, Refusal> {
+    if state.level() < 2 && state.adoption.is_none() {
+        return Err(Refusal::precondition(format!(
+            "adoption needs feature level 2, and the group is at level {}; upgrade every replica, then run \
+             `navarch replica level --raise`",
+            state.level()
+        )));
+    }
+    if let Some(reason) = state.superseded() {
+        return Err(Refusal::precondition(reason));
+    }
+    let pool = shared::pool(state, &proposal.pool)?;
+    shared::check_stays(state, &pool)?;
+    check_unrecorded(state, &proposal.provider_ref)?;
+    check_node(state, &proposal.provider_ref)?;
+    target_with_one_more(state, &pool)
+}
+
+/// Two providers can share a cloud account, so the records of all providers count.
+fn check_unrecorded(state: &FleetState, machine: &str) -> Result<(), Refusal> {
+    let providers = state.spec.as_deref().map_or(&[][..], |spec| &spec.providers);
+    let by_ref = providers.iter().filter_map(|spec| state.instances.by_ref(&spec.name, machine));
+    let joined = state.node(machine).and_then(|node| state.instance_of(node));
+    match by_ref.chain(joined).find(|known| known.may_have_machine()) {
+        None => Ok(()),
+        Some(known) => Err(Refusal::already_exists(format!(
+            "machine {machine} is already instance {} ({}) of provider {} in pool {}",
+            known.id, known.state, known.provider, known.pool
+        ))),
+    }
+}
+
+/// A pool terminates a machine whose agent does not register, and replaces one whose node is lost or unhealthy.
+fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
+    let refuse = |reason: String| Err(Refusal::precondition(reason));
+    let Some(node) = state.node(id) else {
+        return refuse(format!(
+            "no agent of {id} has registered; start it first, with --node-id {id}"
+        ));
+    };
+    if node.is_gone() || node.instance_id.is_some() {
+        return refuse(format!(
+            "node {id} belongs to a terminated instance; run `navarch node forget {id}` and restart its agent"
+        ));
+    }
+    if node.is_lost() {
+        return refuse(format!(
+            "node {id} is lost, so the pool would replace its machine; start its agent first"
+        ));
+    }
+    if node.health.latched {
+        return refuse(format!(
+            "node {id} is unhealthy, so the pool would replace its machine; repair it and run `navarch uncordon {id}` first"
+        ));
+    }
+    if matches!(node.administrative, SchedulingState::Draining(_)) {
+        return refuse(format!("node {id} is draining; run `navarch uncordon {id}` first"));
+    }
+    match given_up_gpus::quarantined(state, node, state.log_time()) {
+        None => Ok(()),
+        Some(uuid) => refuse(format!(
+            "GPU {uuid} of node {id} is in quarantine; if it is healthy, run `navarch gpu forgive {uuid}` first"
+        )),
+    }
+}
+
+/// The machine fills a vacancy if the pool has one. Otherwise the target rises, so that no machine becomes surplus or a spare.
+fn target_with_one_more(state: &FleetState, pool: &Pool) -> Result<u32, Refusal> {
+    let name = pool.name.as_str();
+    let counts = state.pool_counts(name);
+    let (max_nodes, spares) = state.pool_spec(name).map_or((0, 0), |it| (it.max_nodes, it.spares));
+    if counts.occupancy() >= max_nodes {
+        return Err(Refusal::precondition(format!(
+            "pool {name} is full: it has {} machines and max_nodes is {max_nodes}; raise max_nodes and apply the file",
+            counts.occupancy()
+        )));
+    }
+    // A higher target would cancel the scale-down, and the same target could make it choose the adopted machine. Nothing is scaled
+    // down in adopt mode.
+    if counts.size() > state.wanted_size(pool) && state.adoption.is_none() {
+        return Err(Refusal::precondition(format!(
+            "pool {name} has {} machines, more than its target of {} needs; wait for the scale-down, or raise the target with \
+             `navarch pool scale {name}`",
+            counts.size(),
+            pool.target
+        )));
+    }
+    let in_service = pool.target + u32::from(state.vacancies(pool) == 0);
+    let target = in_service.max((counts.size() + 1).saturating_sub(spares));
+    check_target(state, pool, target)?;
+    Ok(target)
+}
