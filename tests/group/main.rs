@@ -6,6 +6,8 @@
 //! | `formation` | replicas killed while they form a group end as one |
 //! | `agents` | real agents execute each command once while answers are lost, and deliver what they saw when cut off and killed |
 //! | `membership` | a wiped replica comes back under a new id; three become five and three again |
+//! | `adoption` | a refused or interrupted `instance adopt` does no harm |
+//! | `verbs` | every verb of the CLI runs successfully and has its effect |
 //! | `browser` | the journal as server-sent events |
 //! | `web_ui` | forms have no default action, and an uncordon needs a confirmation of each active fault |
 //! | `redundancy` | the web UI, the CLI and the metrics count live voters, and agree |
@@ -42,6 +44,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 
+mod adoption;
 mod agents;
 mod backups;
 mod bought_machines;
@@ -75,6 +78,7 @@ mod set_up;
 mod steps;
 mod strangers;
 mod tls;
+mod verbs;
 mod web_ui;
 mod wire;
 mod workloads;

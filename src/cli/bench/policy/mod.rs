@@ -31,6 +31,9 @@ pub(crate) struct PolicyArguments {
     /// How long each is evaluated again and again
     #[arg(long, default_value = "1s", value_parser = duration::parse_positive)]
     duration: Duration,
+    /// Measure only this policy, and skip the search for the most expensive policies that would be accepted
+    #[arg(long)]
+    no_worst_cases: bool,
 }
 
 impl PolicyArguments {
@@ -46,6 +49,9 @@ impl PolicyArguments {
             &NodeHistory::default(),
             (&clock, self.duration),
         )?];
+        if self.no_worst_cases {
+            return timing::print(&timings, &mut invocation.printer);
+        }
         let worst = vec![hostile::worst_event()];
         let history = hostile::full_history();
         for attack in hostile::ATTACKS {

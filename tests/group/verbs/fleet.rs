@@ -1,0 +1,136 @@
+//! Verbs about pools, instances, GPUs, breakers and tokens, against the fake cloud.
+
+use std::fs;
+
+use navarch_chaos::proc::{Group, http};
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
+
+use super::cli::{Cli, text};
+use crate::{LIMIT, pools::dealings};
+
+pub(super) async fn run(cli: &Cli<'_>, group: &Group) {
+    let adopted = adopt(cli, group).await;
+    terminate(cli, group, &adopted).await;
+    replace(cli).await;
+    pools(cli, group).await;
+    reports(cli).await;
+    breakers_and_tokens(cli).await;
+}
+
+/// Launches a machine at the fake cloud without the group, and returns its id.
+async fn launch_elsewhere(group: &Group) -> String {
+    let body = json!({"name": "own", "instance_type": "p5.48xlarge", "zone": "us-east-1a"});
+    let body = body.to_string();
+    let request = format!(
+        "POST /v1/instances HTTP/1.0\r\nidempotency-key: own\r\ncontent-length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let mut stream = TcpStream::connect(group.cloud_address()).await.unwrap();
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    text(&serde_json::from_str(answer.split_once("\r\n\r\n").unwrap().1).unwrap(), "/id")
+}
+
+async fn machine(cli: &Cli<'_>, group: &Group, id: &str) -> Value {
+    let path = format!("/v1/instances/{id}");
+    let answer = http::get(cli.host(), &group.cloud_address(), &path, LIMIT).await.unwrap();
+    serde_json::from_str(&answer.body).unwrap()
+}
+
+async fn adopt(cli: &Cli<'_>, group: &Group) -> String {
+    let id = launch_elsewhere(group).await;
+    cli.wait(&format!("get {id}"), json!({"status": "NODE_STATUS_ACTIVE"})).await;
+    let line = format!("instance adopt cloud {id} --pool a");
+    let adopted = cli.causes(&line, "pool get a", json!({"target": 2, "running": 2})).await;
+    let record = json!({"node_id": id, "pool_name": "a", "state": "INSTANCE_STATE_RUNNING"});
+    cli.shows(&format!("instance get {id}"), record.clone()).await;
+    cli.shows("instance list --pool a", json!([record])).await;
+    let tags = machine(cli, group, &id).await["labels"].clone();
+    assert_eq!(tags["navarch.instance"], adopted["instance_id"]);
+    assert_eq!(tags["navarch.cluster"], cli.output("status").await["cluster_id"]);
+    // The cloud finds both machines by the cluster's tag.
+    let listed = json!([{"topic": "list machines", "text": "2 of this group", "passed": true}]);
+    cli.shows("provider check cloud", listed).await;
+    let [launched, terminated] = dealings(cli.host(), group).await;
+    assert_eq!((launched.len(), terminated.len()), (2, 0));
+    id
+}
+
+async fn terminate(cli: &Cli<'_>, group: &Group, id: &str) {
+    let (line, probe) = (format!("instance terminate {id}"), format!("instance get {id}"));
+    cli.causes(&line, &probe, json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
+    assert!(dealings(cli.host(), group).await[1].contains("own"));
+    cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
+}
+
+async fn replace(cli: &Cli<'_>) {
+    let node = cli.output("list --pool a --status active").await[0].clone();
+    let (id, gpu) = (text(&node, "/node_id"), text(&node, "/gpus/0/uuid"));
+    let (line, probe) = (format!("node repair {id} --replace"), format!("instance get {id}"));
+    cli.causes(&line, &probe, json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
+    cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
+    cli.shows("gpu list", json!([{"uuid": gpu, "instance_id": node["instance_id"]}])).await;
+    let quarantined = json!([{"kind": "GPU_INCIDENT_KIND_QUARANTINED", "node_id": id}]);
+    cli.shows(&format!("gpu history {gpu}"), quarantined).await;
+    let line = format!("gpu forgive {gpu} --reason reseated");
+    cli.removes(&line, "gpu list", json!([{"uuid": gpu}])).await;
+    let id = text(&cli.output("list --pool a --status active").await, "/0/node_id");
+    let reset = json!([{"kind": "node-secret-reset"}]);
+    cli.causes(&format!("node reset {id}"), &format!("events --subject node/{id}"), reset).await;
+}
+
+async fn pools(cli: &Cli<'_>, group: &Group) {
+    let config = fs::read_to_string(group.directory().join("r1.yaml")).unwrap();
+    let config = config.replace("max_nodes: 6", "max_nodes: 7");
+    fs::write(cli.folder().join("fleet.yaml"), config).unwrap();
+    cli.causes("apply fleet.yaml", "pool get a", json!({"max_nodes": 7})).await;
+    cli.causes("pool pause a", "pool get a", json!({"paused": true})).await;
+    cli.causes("pool resume a", "pool get a", json!({"paused": false})).await;
+    cli.causes("pool scale a --nodes 3", "pool get a", json!({"running": 3})).await;
+    cli.causes("pool report jobs --queue-depth 1", "pool get jobs", json!({"running": 1})).await;
+    cli.shows("pool get a", json!({"name": "a", "target": 3})).await;
+    cli.shows("pool list", json!([{"name": "a", "size": 3}, {"name": "jobs", "size": 1}])).await;
+    // A launch that finds no capacity pauses launches, which gives `pool retry` something to end.
+    let plan = ("/v1/faults", r#"{"faults": [{"kind": "no_capacity"}]}"#);
+    http::put(cli.host(), &group.cloud_address(), plan, LIMIT).await.unwrap();
+    cli.output("pool scale a --nodes 4").await;
+    cli.wait("events --kind capacity-backoff", json!([{"subject": "provider/cloud"}])).await;
+    cli.causes("pool retry a", "events --subject pool/a", json!([{"kind": "pool-retried"}])).await;
+}
+
+async fn reports(cli: &Cli<'_>) {
+    let types = json!([{"name": "p5.48xlarge", "gpu_count": 8}]);
+    cli.shows("provider types cloud --gpu h100", types).await;
+    cli.shows("status", json!({"pools": [{"name": "a", "running": 3}]})).await;
+    cli.shows("top --once", json!("jobs")).await;
+    cli.shows("cost", json!({"costs": [{"name": "jobs", "machines": 1}]})).await;
+    let paused = json!([{"kind": "pool-paused", "subject": "pool/a"}]);
+    cli.shows("events --kind pool-paused", paused.clone()).await;
+    cli.shows("audit", paused).await;
+    let retried = json!({"subject": "pool/a", "events": [{"kind": "pool-retried"}]});
+    cli.shows("explain pool a", retried).await;
+}
+
+async fn breakers_and_tokens(cli: &Cli<'_>) {
+    let open = json!([{"scope": "fleet", "open": true}]);
+    let line = "breaker override fleet --open --for 1h --reason drill";
+    cli.causes(line, "breaker list", open.clone()).await;
+    cli.shows("breaker list", json!([{"override_reason": "drill"}])).await;
+    cli.removes("breaker reset fleet --reason over", "breaker list", open).await;
+
+    let token = json!([{"name": "vic", "role": "TOKEN_ROLE_VIEWER"}]);
+    cli.causes("token create vic --role viewer --out old", "token list", token.clone()).await;
+    cli.shows("token list", token.clone()).await;
+    cli.shows("token whoami --token-file old", json!({"actor": "token:vic"})).await;
+    let rotated = json!([{"kind": "token-rotated"}]);
+    cli.causes("token rotate vic --keep-old 0s --out new", "audit", rotated).await;
+    cli.shows("token whoami --token-file new", json!({"actor": "token:vic"})).await;
+    cli.try_output("token whoami --token-file old").await.unwrap_err();
+    cli.removes("token revoke vic", "token list", token).await;
+    cli.try_output("token whoami --token-file new").await.unwrap_err();
+}

@@ -1,0 +1,59 @@
+//! Verbs that need no group.
+
+use std::{fs, net::TcpListener};
+
+use navarch_chaos::proc::free_ports;
+use serde_json::json;
+
+use super::cli::{Cli, text};
+
+const POLICY: &str =
+    "version: v1\nrules:\n  - {name: every-event, condition: 'true', result: degraded}\n";
+
+pub(super) async fn run(cli: &Cli<'_>) {
+    files(cli).await;
+    scenarios(cli).await;
+    dev(cli).await;
+}
+
+async fn files(cli: &Cli<'_>) {
+    let read = |name: &str| fs::read_to_string(cli.folder().join(name)).unwrap();
+    cli.shows("version", json!({"version": env!("CARGO_PKG_VERSION")})).await;
+    cli.shows("completion bash", json!("complete -F _navarch")).await;
+    cli.shows("man-pages man", json!({"directory": "man"})).await;
+    assert!(read("man/navarch-instance-adopt.1").contains("pool"));
+    cli.shows("tls init tls --hosts 127.0.0.1", json!([{"host": "127.0.0.1"}])).await;
+    assert!(read("tls/ca.pem").contains("BEGIN CERTIFICATE"));
+    cli.shows("context list", json!([{"name": "home", "current": false}])).await;
+    cli.causes("context use home", "context list", json!([{"current": true}])).await;
+
+    let example = cli.shows("config example two-pools", json!("pools:")).await;
+    fs::write(cli.folder().join("example.yaml"), text(&example, "")).unwrap();
+    cli.shows("config validate example.yaml", json!({"valid": true, "pools": 2})).await;
+    fs::write(cli.folder().join("policy.yaml"), POLICY).unwrap();
+    cli.shows("policy validate -f policy.yaml", json!({"rules": ["every-event"]})).await;
+    let degraded = json!([{"rule": "every-event", "result": "HEALTH_STATUS_DEGRADED"}]);
+    cli.shows("policy test -f policy.yaml", degraded).await;
+}
+
+async fn scenarios(cli: &Cli<'_>) {
+    cli.shows("sim list", json!([{"name": "cordon-and-drain"}])).await;
+    let scenario = cli.shows("sim show cordon-and-drain", json!("name: cordon-and-drain")).await;
+    fs::write(cli.folder().join("scenario.yaml"), text(&scenario, "")).unwrap();
+    cli.shows("sim validate scenario.yaml", json!({"valid": true})).await;
+    let passed = json!({"scenario": "cordon-and-drain", "assertions": [{"passed": true}]});
+    cli.shows("sim run scenario.yaml", passed).await;
+}
+
+async fn dev(cli: &Cli<'_>) {
+    // The fake cloud listens 50 above the replica's port, and the peer port is 100 above it.
+    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
+    let mut ports = free_ports(8).unwrap().into_iter();
+    let port = ports.find(|port| is_free(port + 50) && is_free(port + 100)).unwrap().to_string();
+    let data = cli.folder().join("dev").display().to_string();
+    let dev = ["dev", "--replicas", "1", "--nodes", "2", "--port", &port, "--data-dir", &data];
+    let dev = cli.start(&dev);
+    let own = Cli::new(cli.turn, cli.verbs, &format!("127.0.0.1:{port}"));
+    own.serves("dev", "pool list", json!([{"running": 2}])).await;
+    cli.stop(dev).await;
+}

@@ -1,0 +1,72 @@
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    process::Command,
+};
+
+/// The name of the binary, which is the root of the tree.
+const ROOT: &str = "navarch";
+
+/// The commands of the binary, and which of them were run.
+pub(super) struct VerbTree {
+    /// Maps a command and a word to the subcommand. An alias leads to the same subcommand as its verb.
+    edges: BTreeMap<(String, String), String>,
+    run: RefCell<BTreeSet<String>>,
+}
+
+impl VerbTree {
+    /// Reads the tree from the bash completion script. Unlike `--help`, it also names hidden verbs: `all_subcommands` in
+    /// `aot/shells/bash.rs` of `clap_complete` writes `PARENT,WORD)` and `cmd="CHILD"` for every subcommand.
+    pub(super) fn of_binary() -> Self {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
+        let script = command.args(["completion", "bash"]).output().unwrap().stdout;
+        let script = String::from_utf8(script).unwrap();
+        let lines: Vec<&str> = script.lines().map(str::trim).collect();
+        let edges = lines.windows(2).filter_map(|pair| {
+            let (parent, word) = pair[0].strip_suffix(')')?.split_once(',')?;
+            let child = pair[1].strip_prefix("cmd=\"")?.strip_suffix('"')?;
+            Some(((parent.to_owned(), word.to_owned()), child.to_owned()))
+        });
+        Self { edges: edges.collect(), run: RefCell::default() }
+    }
+
+    /// Records that the verb at the start of `line` was run and checked.
+    pub(super) fn record(&self, line: &str) {
+        let mut command = ROOT;
+        for word in line.split_whitespace() {
+            let Some(child) = self.edges.get(&(command.to_owned(), word.to_owned())) else { break };
+            command = child;
+        }
+        assert!(self.children(command).next().is_none(), "`{line}` starts with no known verb");
+        self.run.borrow_mut().insert(command.to_owned());
+    }
+
+    /// Returns the verbs that were never recorded.
+    pub(super) fn without_a_run(&self) -> Vec<String> {
+        let (mut missing, mut open) = (Vec::new(), vec![(ROOT, ROOT.to_owned())]);
+        while let Some((command, typed)) = open.pop() {
+            let before = open.len();
+            // Clap repeats the whole tree below each `help`, which is one verb that all commands share.
+            let children = self.children(command).filter(|(word, _)| *word != "help");
+            open.extend(children.map(|(word, child)| (child, format!("{typed} {word}"))));
+            if open.len() == before && !self.run.borrow().contains(command) {
+                missing.push(typed);
+            }
+        }
+        missing
+    }
+
+    fn children<'a>(&'a self, command: &'a str) -> impl Iterator<Item = (&'a str, &'a str)> {
+        let edges = self.edges.iter().filter(move |((parent, _), _)| parent == command);
+        edges.map(|((_, word), child)| (word.as_str(), child.as_str()))
+    }
+}
+
+#[test]
+fn a_verb_is_missing_until_it_or_its_alias_is_recorded() {
+    let verbs = VerbTree::of_binary();
+    let is_missing = |verb: &str| verbs.without_a_run().contains(&format!("navarch {verb}"));
+    assert!(is_missing("gpu forgive") && is_missing("man-pages") && !is_missing("gpu"));
+    verbs.record("gpu release GPU-1");
+    assert!(!is_missing("gpu forgive") && is_missing("gpu list"));
+}
