@@ -4,7 +4,7 @@ use navarch_proto::{
     api::{HealthStatus, NodeStatus},
     fleet::{
         AdoptMachine, BeginAdoption, DeclareLost, DrainNode, EndAdoption, FailureKind, FleetSpec,
-        PausePool, PoolSpec, ScalePool, SetLevel, proposal::Kind,
+        PausePool, PoolSpec, RecordBoot, ScalePool, SetLevel, proposal::Kind,
     },
 };
 
@@ -204,4 +204,18 @@ fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
         running(&mut fleet, "new", "launched");
         assert_eq!(fleet.status("launched"), NodeStatus::Cordoned, "a new machine is checked");
     }
+}
+
+#[test]
+fn registration_timeout_of_a_booted_machine_restarts_when_adopt_mode_ends() {
+    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (1, 0));
+    fleet.accept(order("i1", "a"));
+    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
+    let machine_tag = "cluster-1".to_owned();
+    fleet.accept(Kind::BeginAdoption(BeginAdoption { machine_tag, ..Default::default() }));
+    fleet.advance(86_400_000);
+    fleet.accept(Kind::EndAdoption(EndAdoption {}));
+    let booted_at = fleet.state.instance("i1").unwrap().booted_at;
+    assert_eq!(booted_at, Some(LogTime::from_ms(fleet.now_ms)));
 }

@@ -30,6 +30,7 @@ pub(super) fn apply(
     for id in waiting {
         state.instances.update(id.as_str(), |instance| {
             instance.state_since = context.now;
+            instance.booted_at = instance.booted_at.map(|_| context.now);
             instance.adopted = adopted;
         });
     }
