@@ -18,6 +18,7 @@
 )]
 
 pub mod frame;
+mod gpu_metrics;
 pub mod timestamp;
 
 /// Package `navarch`; the nesting follows the packages, which the generated code relies on.

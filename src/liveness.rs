@@ -8,7 +8,10 @@ use std::{
 
 use imbl::OrdMap;
 use navarch_fleet::{FleetState, LastSeen, LogTime, Node, NodeNumber};
-use navarch_proto::{api::NodeMetrics, fleet::Settings};
+use navarch_proto::{
+    api::{GpuMetrics, NodeMetrics},
+    fleet::Settings,
+};
 
 /// Nodes in one digest entry at most: about 200 KiB.
 const DIGEST_CHUNK: usize = 20_000;
@@ -18,7 +21,7 @@ const MAX_UNKNOWN: usize = 10_000;
 const DUPLICATES_FOR_MS: u64 = 600_000;
 /// How long a beat is kept of a node that the fleet does not have: the fleet that is looked at may be a little old.
 const STRANGERS_FOR_MS: u64 = 60_000;
-/// Stands for "no GPU reported".
+/// The node reported no GPU, or a GPU whose utilization is unknown.
 pub const UTILIZATION_UNKNOWN: u8 = u8::MAX;
 
 /// The leader's memory of heartbeats.
@@ -47,7 +50,7 @@ pub struct Beat {
     pub seen_ms: u64,
     /// The interval that the node was last told, milliseconds; 0: none.
     pub told_interval_ms: u32,
-    /// Mean GPU utilisation, percent; [`UTILIZATION_UNKNOWN`]: no GPUs.
+    /// Mean GPU utilisation, percent, or [`UTILIZATION_UNKNOWN`].
     pub utilization: u8,
     /// Its agent could call no other replica.
     knows_one_replica: bool,
@@ -72,7 +75,7 @@ pub struct DigestLine {
     pub number: u32,
     /// LogTime of the last heartbeat, milliseconds.
     pub seen_ms: u64,
-    /// Mean GPU utilisation, percent; [`UTILIZATION_UNKNOWN`]: no GPUs.
+    /// Mean GPU utilisation, percent, or [`UTILIZATION_UNKNOWN`].
     pub utilization: u8,
 }
 
@@ -223,7 +226,8 @@ impl Liveness {
             utilization: (beat.utilization != UTILIZATION_UNKNOWN).then_some(beat.utilization),
         });
         let logged = fleet.last_seen(number);
-        heard.into_iter().chain(logged).max_by_key(|seen| seen.at)
+        // Of two equals the last wins. Below level 2 the log may pair that time with an older utilization.
+        logged.into_iter().chain(heard).max_by_key(|seen| seen.at)
     }
 
     /// LogTime of that heartbeat in milliseconds; 0: never.
@@ -272,15 +276,13 @@ pub fn timeout_ms(settings: &Settings, told_interval_ms: u32) -> u64 {
     settings.heartbeat_timeout_ms.max(u64::from(told_interval_ms).saturating_mul(3))
 }
 
+/// One unknown GPU makes the node's utilization unknown, because that GPU may be the busy one.
 fn mean_utilization(metrics: &NodeMetrics) -> u8 {
     let gpus = &metrics.gpu_metrics;
-    if gpus.is_empty() {
-        return UTILIZATION_UNKNOWN;
+    match gpus.iter().map(GpuMetrics::known_utilization).sum::<Option<f64>>() {
+        Some(sum) if !gpus.is_empty() => to_percent((sum / gpus.len() as f64).round()),
+        _ => UTILIZATION_UNKNOWN,
     }
-    let sum: f64 = gpus.iter().map(|gpu| gpu.utilization_percent.clamp(0.0, 100.0)).sum();
-    let mean = (sum / gpus.len() as f64).round();
-    // A NaN among the figures says nothing about the others.
-    if mean.is_nan() { UTILIZATION_UNKNOWN } else { to_percent(mean) }
 }
 
 #[allow(
@@ -294,8 +296,6 @@ fn to_percent(mean: f64) -> u8 {
 
 #[cfg(test)]
 mod tests {
-    use navarch_proto::api::GpuMetrics;
-
     use super::*;
 
     fn settings() -> Settings {

@@ -4,9 +4,11 @@ use navarch_proto::{
 };
 
 use super::{
-    gpu::{GpuError, XidWatch},
+    driver_report::{DRIVER_GRACE, DriverDown, DriverReport},
+    gpu::{DriverFault, DriverFaultKind, GpuError, XidWatch},
     kernel_log::LogWatch,
     shared::{Settings, Shared},
+    system::uptime,
 };
 
 /// What the agent says of the XIDs of its node.
@@ -20,14 +22,23 @@ struct XidView {
 
 /// The result of every check that the group asks for.
 pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<HealthCheckResult> {
-    let sample = shared.probe.sample().await;
     let source = shared.probe.source();
+    // The driver may start or stop during the sample. Either way its failure must not be blamed on a GPU.
+    let fault = source.driver_fault();
+    let sample = shared.probe.sample().await;
+    let fault = source.driver_fault().or(fault);
     let expected = shared.config.expected_gpus.unwrap_or(settings.gpus);
+    let down = fault.as_ref().map(|fault| driver_down(shared, fault, expected));
+    let without_driver = fault.zip(down.as_ref()).map(|(fault, down)| no_driver(fault.kind, down));
+    // With `--expected-gpus 0` the operator overrides what the group knows about the machine.
+    let report = (shared.config.expected_gpus != Some(0))
+        .then(|| down.map_or(DriverReport::Running, DriverReport::Down));
     let (waiting, dropped) = shared.outbox.counts();
     let log = shared.kernel_log.watch();
     let view = XidView { driver: source.xid_watch(), log, waiting, dropped };
     let checks = settings.checks.iter().map(|name| {
         let (status, message) = match name.as_str() {
+            "boot" | "nvml" if let Some(result) = &without_driver => result.clone(),
             "boot" => boot(&sample, expected),
             "nvml" => driver(&sample, source.name(), expected),
             "xid" => xid(&view),
@@ -37,6 +48,9 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
             ),
         };
         let mut details = vec![("gpu_source".to_owned(), source.name().to_owned())];
+        if name == "boot" || name == "nvml" {
+            details.extend(report.iter().flat_map(DriverReport::details));
+        }
         if name == "xid" {
             details.push(("events_waiting".to_owned(), waiting.to_string()));
             details.push(("events_dropped".to_owned(), dropped.to_string()));
@@ -50,6 +64,27 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
         }
     });
     checks.collect()
+}
+
+fn driver_down(shared: &Shared, fault: &DriverFault, expected_gpus: usize) -> DriverDown {
+    DriverDown {
+        reason: fault.reason.clone(),
+        is_installed: fault.kind != DriverFaultKind::NotInstalled,
+        is_booting: uptime(&shared.config.proc_dir).is_some_and(|uptime| uptime < DRIVER_GRACE),
+        expected_gpus,
+    }
+}
+
+/// Judges a driver that is not running by what the agent knows. A replica that knows of more GPUs corrects the result.
+fn no_driver(kind: DriverFaultKind, down: &DriverDown) -> (HealthStatus, String) {
+    match down.expected_gpus {
+        0 if kind == DriverFaultKind::VersionMismatch => {
+            (HealthStatus::Degraded, down.reason.clone())
+        }
+        0 => (HealthStatus::Healthy, format!("no GPUs, none expected: {}", down.reason)),
+        expected if down.is_booting => (HealthStatus::Degraded, down.message(expected)),
+        expected => (HealthStatus::Unhealthy, down.message(expected)),
+    }
 }
 
 /// All GPUs that should be there are there; none are needed where none are expected.
@@ -144,6 +179,25 @@ mod tests {
     ) {
         assert_eq!(boot(&sample, expected).0, boot_status);
         assert_eq!(driver(&sample, "nvml", expected).0, driver_status);
+    }
+
+    #[rstest]
+    #[case(DriverFaultKind::NotInstalled, 0, false, HealthStatus::Healthy)]
+    #[case(DriverFaultKind::NotRunning, 0, false, HealthStatus::Healthy)]
+    #[case(DriverFaultKind::VersionMismatch, 0, false, HealthStatus::Degraded)]
+    #[case(DriverFaultKind::NotRunning, 8, true, HealthStatus::Degraded)]
+    #[case(DriverFaultKind::NotRunning, 8, false, HealthStatus::Unhealthy)]
+    fn missing_driver_is_unhealthy_only_if_gpus_are_expected_and_boot_is_over(
+        #[case] kind: DriverFaultKind,
+        #[case] expected_gpus: usize,
+        #[case] is_booting: bool,
+        #[case] status: HealthStatus,
+    ) {
+        let reason = "the cause".to_owned();
+        let down = DriverDown { reason, is_installed: true, is_booting, expected_gpus };
+        let (judged, message) = no_driver(kind, &down);
+        assert_eq!(judged, status);
+        assert!(message.ends_with("the cause"), "{message}");
     }
 
     /// Without it a node whose XIDs go unseen would be called healthy, or lost events stay a secret.

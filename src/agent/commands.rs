@@ -124,13 +124,16 @@ async fn outcome(
     if let Some(restarted) = shared.until_stopped(restarted).await? {
         return Some(restarted);
     }
-    if let Err(error) = memory.begin(id) {
-        return Some(Outcome::failed(format!(
-            "not begun, because it could not be remembered in --state-dir: {error}"
-        )));
-    }
+    let elapsed = match memory.begin(id, shared.clock.wall_ms()) {
+        Ok(elapsed) => elapsed,
+        Err(error) => {
+            return Some(Outcome::failed(format!(
+                "not begun, because it could not be remembered in --state-dir: {error}"
+            )));
+        }
+    };
     tracing::info!(command = id, kind = ?command.r#type(), "carrying out");
-    let work = Box::pin(execute(shared, command));
+    let work = Box::pin(execute(shared, command, elapsed));
     let outcome = match shared.until_stopped(work).await {
         Some(outcome) => outcome,
         // The restart of a machine ends its agent, too.
@@ -143,9 +146,10 @@ async fn outcome(
     Some(outcome)
 }
 
-async fn execute(shared: &Shared, command: &NodeCommand) -> Outcome {
+/// Executes a command that first began `elapsed` ago, under an earlier agent.
+async fn execute(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Outcome {
     match command.r#type() {
-        NodeCommandType::RunDiagnostic => diagnose(shared, command).await,
+        NodeCommandType::RunDiagnostic => diagnose(shared, command, elapsed).await,
         NodeCommandType::Terminate => Outcome::succeeded("the agent stops"),
         NodeCommandType::Cordon | NodeCommandType::Drain | NodeCommandType::Uncordon => {
             Outcome::failed("the control plane carries this out itself; nothing to do on the node")
@@ -157,7 +161,7 @@ async fn execute(shared: &Shared, command: &NodeCommand) -> Outcome {
     }
 }
 
-async fn diagnose(shared: &Shared, command: &NodeCommand) -> Outcome {
+async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Outcome {
     let allowed = &shared.config.diagnostics;
     let name = command.parameters.get("name").map_or("", String::as_str);
     if name == repair::CHECK_GPUS && !allowed.contains_key(name) {
@@ -170,7 +174,7 @@ async fn diagnose(shared: &Shared, command: &NodeCommand) -> Outcome {
     }
     match allowed.get(name) {
         Some(program) if let Some(action) = repair::of(command) => {
-            Box::pin(repair::make(shared, command, (action, program))).await
+            Box::pin(repair::make(shared, command, (action, program), elapsed)).await
         }
         Some(diagnostic) => {
             let limit = shared.config.diagnostic_timeout;

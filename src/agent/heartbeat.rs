@@ -82,7 +82,8 @@ fn longest_try(failures: u32) -> Duration {
 /// Sends one beat after so many failed ones; whether it was answered.
 async fn beat(shared: &Shared, (cpu, memory): (f64, f64), failures: u32) -> bool {
     let settings = shared.settings();
-    let gpu_metrics = match shared.is_resetting_gpus() {
+    let has_no_driver = shared.probe.source().driver_fault().is_some();
+    let gpu_metrics = match shared.is_resetting_gpus() || has_no_driver {
         true => Vec::new(),
         false => shared.probe.sample().await.unwrap_or_else(|error| {
             tracing::warn!(%error, "no GPU figures");

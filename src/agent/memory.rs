@@ -3,6 +3,7 @@ use std::{
     fs::{self, File},
     io::{self, Write as _},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,9 @@ struct Entry {
     command_id: String,
     /// None while the command runs.
     outcome: Option<Outcome>,
+    /// When the command first began, by this machine's clock. Agents of earlier releases did not record it.
+    #[serde(default)]
+    begun_ms: Option<u64>,
 }
 
 impl CommandMemory {
@@ -90,12 +94,14 @@ impl CommandMemory {
         }
     }
 
-    /// Remembers that a command begins. Until this has succeeded it must not begin.
-    pub(super) fn begin(&mut self, command_id: &str) -> io::Result<()> {
-        if self.recall(command_id) != Recall::New {
-            return Ok(());
+    /// Remembers that a command begins, and returns how long ago it first began. Until this has succeeded it must not begin.
+    pub(super) fn begin(&mut self, command_id: &str, now_ms: u64) -> io::Result<Duration> {
+        if let Some(entry) = self.entries.iter().find(|entry| entry.command_id == command_id) {
+            let elapsed_ms = entry.begun_ms.map_or(0, |begun_ms| now_ms.saturating_sub(begun_ms));
+            return Ok(Duration::from_millis(elapsed_ms));
         }
-        self.entries.push_back(Entry { command_id: command_id.to_owned(), outcome: None });
+        let command_id = command_id.to_owned();
+        self.entries.push_back(Entry { command_id, outcome: None, begun_ms: Some(now_ms) });
         while self.entries.len() > MAX_ENTRIES {
             self.entries.pop_front();
         }
@@ -103,7 +109,7 @@ impl CommandMemory {
         if saved.is_err() {
             self.entries.pop_back();
         }
-        saved
+        saved.map(|()| Duration::ZERO)
     }
 
     /// Remembers what came of it. In memory this holds even when the file cannot be written.
@@ -141,8 +147,8 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut memory = CommandMemory::open(Some(directory.path())).unwrap();
         assert_eq!(memory.recall("a"), Recall::New);
-        memory.begin("a").unwrap();
-        memory.begin("b").unwrap();
+        memory.begin("a", 0).unwrap();
+        memory.begin("b", 0).unwrap();
         let outcome = Outcome::succeeded("done");
         memory.finish("a", &outcome).unwrap();
         let memory = CommandMemory::open(Some(directory.path())).unwrap();
@@ -151,12 +157,23 @@ mod tests {
         assert_eq!(memory.recall("c"), Recall::New);
     }
 
+    #[test]
+    fn interrupted_command_keeps_its_start_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || CommandMemory::open(Some(directory.path())).unwrap();
+        assert_eq!(open().begin("a", 1_000).unwrap(), Duration::ZERO);
+        assert_eq!(open().begin("a", 61_000).unwrap(), Duration::from_secs(60));
+        let earlier_release = r#"[{"command_id":"a","outcome":null}]"#;
+        fs::write(directory.path().join("commands.json"), earlier_release).unwrap();
+        assert_eq!(open().begin("a", 61_000).unwrap(), Duration::ZERO);
+    }
+
     /// Without it a long-lived agent's memory would grow without end.
     #[test]
     fn forgets_the_oldest() {
         let mut memory = CommandMemory::open(None).unwrap();
         for number in 0..=MAX_ENTRIES {
-            memory.begin(&number.to_string()).unwrap();
+            memory.begin(&number.to_string(), 0).unwrap();
         }
         assert_eq!(memory.recall("0"), Recall::New);
         assert_eq!(memory.recall("1"), Recall::Interrupted);

@@ -5,10 +5,11 @@
 //! | [`Agent`] (`node_agent`) | starts the loops below and ends them together |
 //! | [`AgentConfig`], [`Diagnostic`] | who this node is and what the agent may do |
 //! | `credential`, `secret_files`, `renewal` | with what the agent speaks for its node: a token, then a secret of the node's own, which changes daily |
-//! | `registration` | registers, and again when the group forgot the node, at a bounded pace |
+//! | `registration` | registers, and again when the group forgot the node or the registration is outdated, at a bounded pace |
 //! | [`heartbeat`], `pace` | beats at the interval the group tells, and when to try again after failures |
 //! | `collector` | takes what the GPUs have to tell into the outbox |
 //! | `health`, `checks` | reports health events, and apart from them the checks that the group asks for |
+//! | `driver_report` | the state of the GPU driver, as check results carry it to a replica |
 //! | `outbox/` | health events from when they are seen until their report is acknowledged |
 //! | `kernel_log/` | XIDs from the kernel's log |
 //! | [`NoticeSource`] (`notices`) | asks the cloud whether it takes the machine away |
@@ -33,6 +34,7 @@ mod credential;
 mod dcgm;
 mod diagnostic;
 mod diagnostic_socket;
+pub(crate) mod driver_report;
 mod error;
 pub mod gpu;
 mod health;

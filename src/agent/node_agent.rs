@@ -127,10 +127,10 @@ impl Agent {
 
 /// Registers and runs the loops until they end.
 async fn serve(shared: &Shared, memory: CommandMemory) -> Result<(), AgentError> {
-    registration::first(shared).await?;
+    let registered = registration::first(shared).await?;
     // Each on the heap: together they are more than the stack of a thread takes.
     tokio::join!(
-        Box::pin(registration::keep(shared)),
+        Box::pin(registration::keep(shared, registered)),
         Box::pin(heartbeat::run(shared)),
         Box::pin(health::run(shared)),
         Box::pin(commands::run(shared, memory)),

@@ -3,15 +3,16 @@ use std::{sync::atomic::Ordering, time::Duration};
 use navarch_fleet::{BY_PROVIDER, RepairAction};
 use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
 
-use super::{Diagnostic, memory::Outcome, shared::Shared, system::boot_id};
+use super::{
+    Diagnostic, driver_report::DRIVER_GRACE, gpu::DriverFaultKind, memory::Outcome, shared::Shared,
+    system::boot_id,
+};
 use crate::client::{CallOptions, rpc::PollCommands};
 
 /// Between two looks whether the GPUs are idle, or there again.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// How long the group may take to say whether a command is still wanted: it waits for others where it is not.
 const LONGEST_LOOK: Duration = Duration::from_secs(3);
-/// How long the GPUs may take until they answer after a repair: the driver is loaded late on some machines.
-const LONGEST_START: Duration = Duration::from_secs(300);
 /// How long a machine may take until it goes down for its restart.
 const LONGEST_SHUTDOWN: Duration = Duration::from_secs(900);
 
@@ -57,6 +58,7 @@ pub(super) async fn make(
     shared: &Shared,
     command: &NodeCommand,
     (action, program): (RepairAction, &Diagnostic),
+    elapsed: Duration,
 ) -> Outcome {
     let is_known = command.parameters.get("boot_id").is_some_and(|boot| !boot.is_empty());
     if action == RepairAction::Reboot && !is_known {
@@ -65,7 +67,9 @@ pub(super) async fn make(
             "a restart needs the id of the present boot, as `navarch node repair NODE --action reboot` sends it",
         );
     }
-    if !until_idle(shared, command).await {
+    let is_wanted = until_idle(shared, command, elapsed).await;
+    shared.set_repair_wait(None);
+    if !is_wanted {
         return Outcome::failed("called off: the node takes work again");
     }
     shared.resets_gpus.store(true, Ordering::Release);
@@ -92,24 +96,47 @@ pub(super) async fn make(
     outcome
 }
 
-/// Waits until no program uses the GPUs, for as long as the command allows; whether the repair is still wanted then.
-async fn until_idle(shared: &Shared, command: &NodeCommand) -> bool {
-    let patience = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
-    let until = shared.clock.now() + patience;
-    let mut processes = 0;
+/// Waits until no process uses the GPUs, for as long as the command allows, and returns whether the repair is still wanted. GPUs whose
+/// processes are unknown count as in use. The time that an earlier agent waited counts too, or the command would expire as a failure.
+async fn until_idle(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> bool {
+    let limit = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
+    let until = shared.clock.now() + limit.saturating_sub(elapsed);
+    let (id, mut last) = (&command.command_id, Ok(0));
     while is_wanted(shared, command).await {
-        // A driver that does not answer has nobody to wait for.
-        let busy = shared.probe.processes().await.unwrap_or(0);
-        if busy == 0 || shared.clock.now() >= until {
+        let processes = match shared.probe.processes().await {
+            Err(_) if has_no_gpus(shared, command) => Ok(0),
+            processes => processes,
+        };
+        if processes == Ok(0) || shared.clock.now() >= until {
             return true;
         }
-        if busy != processes {
-            tracing::info!(command = command.command_id, busy, "the GPUs are in use: waiting");
-            processes = busy;
+        match &processes {
+            _ if processes == last => {}
+            Ok(busy) => tracing::info!(command = id, busy, "the GPUs are in use: waiting"),
+            Err(error) => tracing::warn!(
+                command = id,
+                %error,
+                "the GPU processes are unknown: waiting until the drain's deadline; see `navarch explain node`"
+            ),
         }
+        shared.set_repair_wait(processes.as_ref().err().map(ToString::to_string));
+        last = processes;
         shared.clock.sleep(LOOK_EVERY).await;
     }
     false
+}
+
+/// Whether the driver is not running and nothing indicates that the machine has GPUs.
+fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
+    let Some(fault) = shared.probe.source().driver_fault() else { return false };
+    let by_group = shared.settings().expected_gpus.max(gpus(command, "expected_gpus"));
+    let expected = match fault.kind {
+        // The provider's count does not apply without the library: a container may have been given no GPUs.
+        DriverFaultKind::NotInstalled => gpus(command, "gpus"),
+        DriverFaultKind::NotRunning => gpus(command, "gpus").max(by_group),
+        DriverFaultKind::VersionMismatch => 1,
+    };
+    shared.config.expected_gpus.unwrap_or(expected) == 0
 }
 
 /// Whether a command still waits for its end. An operator who takes the node back into service calls it off, and work that began since
@@ -129,14 +156,23 @@ async fn is_wanted(shared: &Shared, command: &NodeCommand) -> bool {
 
 /// Waits until all GPUs that the node had answer; says how many, or what is wrong.
 async fn gpus_answer(shared: &Shared, command: &NodeCommand) -> Result<String, String> {
-    let had = number(command, "gpus").and_then(|gpus| usize::try_from(gpus).ok());
-    let expected = shared.config.expected_gpus.or(had).unwrap_or(0);
-    let until = shared.clock.now() + LONGEST_START;
+    let had = gpus(command, "gpus");
+    let until = shared.clock.now() + DRIVER_GRACE;
     loop {
         let sample = shared.probe.sample().await;
         let problem = match &sample {
-            Ok(gpus) if gpus.len() >= expected => return Ok(format!("{} GPUs answer", gpus.len())),
-            Ok(gpus) => format!("{} of {expected} GPUs answer", gpus.len()),
+            Err(error) if has_no_gpus(shared, command) => {
+                return Ok(format!("no GPUs are expected ({error})"));
+            }
+            Ok(found) => {
+                // A source that works and has no GPUs at all is simulated, whatever the provider reports.
+                let by_group = if found.is_empty() { 0 } else { gpus(command, "expected_gpus") };
+                let expected = shared.config.expected_gpus.unwrap_or(had.max(by_group));
+                if found.len() >= expected {
+                    return Ok(format!("{} GPUs answer", found.len()));
+                }
+                format!("{} of {expected} GPUs answer", found.len())
+            }
             Err(error) => error.to_string(),
         };
         if shared.clock.now() >= until {
@@ -144,6 +180,11 @@ async fn gpus_answer(shared: &Shared, command: &NodeCommand) -> Result<String, S
         }
         shared.clock.sleep(LOOK_EVERY).await;
     }
+}
+
+/// Returns a GPU count among the parameters, or 0.
+fn gpus(command: &NodeCommand, name: &str) -> usize {
+    number(command, name).and_then(|count| usize::try_from(count).ok()).unwrap_or(0)
 }
 
 fn number(command: &NodeCommand, name: &str) -> Option<u64> {

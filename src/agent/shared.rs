@@ -52,6 +52,7 @@ pub(super) struct Shared {
     pub(super) resets_gpus: AtomicBool,
     /// Notified when a repair has ended, whether or not it succeeded.
     pub(super) repaired: Notify,
+    repair_wait: Mutex<Option<String>>,
     /// Why the loops end, if nobody wanted them to.
     failure: Mutex<Option<AgentError>>,
 }
@@ -84,6 +85,8 @@ pub(super) struct Settings {
     pub(super) register_after: Option<Duration>,
     /// GPUs that the node registered with.
     pub(super) gpus: usize,
+    /// How many GPUs the group expects the node to have; 0 if it does not know.
+    pub(super) expected_gpus: usize,
 }
 
 impl Shared {
@@ -108,6 +111,7 @@ impl Shared {
             forgotten: 0,
             register_after: None,
             gpus: 0,
+            expected_gpus: 0,
         };
         Self {
             config,
@@ -125,6 +129,7 @@ impl Shared {
             settings: Mutex::new(settings),
             resets_gpus: AtomicBool::new(false),
             repaired: Notify::new(),
+            repair_wait: Mutex::new(None),
             failure: Mutex::new(None),
         }
     }
@@ -146,6 +151,16 @@ impl Shared {
         settings.checks = config.enabled_health_checks.clone().into();
         settings.registrations += 1;
         settings.gpus = gpus;
+        settings.expected_gpus = config.expected_gpus as usize;
+    }
+
+    /// Returns why the GPU processes are unknown, while a repair waits for that reason.
+    pub(super) fn repair_wait(&self) -> Option<String> {
+        self.repair_wait.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(super) fn set_repair_wait(&self, reason: Option<String>) {
+        *self.repair_wait.lock().unwrap_or_else(PoisonError::into_inner) = reason;
     }
 
     /// Takes over the interval that a heartbeat's answer told; 0 keeps the present one.

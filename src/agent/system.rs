@@ -1,6 +1,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use tokio::net::UdpSocket;
@@ -29,6 +30,12 @@ struct CpuTimes {
 pub(super) fn boot_id(proc_dir: &Path) -> io::Result<String> {
     let text = fs::read_to_string(proc_dir.join("sys/kernel/random/boot_id"))?;
     Ok(text.trim().to_owned())
+}
+
+/// Returns the time since the machine booted (proc_uptime(5)).
+pub(super) fn uptime(proc_dir: &Path) -> Option<Duration> {
+    let text = fs::read_to_string(proc_dir.join("uptime")).ok()?;
+    Duration::try_from_secs_f64(text.split_ascii_whitespace().next()?.parse().ok()?).ok()
 }
 
 impl System {

@@ -8,7 +8,7 @@ use std::{
 use navarch_fleet::{FleetState, NodeNumber};
 use navarch_proto::api::{GpuMetrics, NodeMetrics};
 
-/// Packed: a large fleet has a million of them.
+/// Packed: a large fleet has a million of them. The maximum of a field means that the reading is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Figures {
     index: u8,
@@ -58,24 +58,32 @@ impl GpuFigures {
     reason = "a cast of a number with a point stops at the nearest"
 )]
 fn pack(one: &GpuMetrics) -> Figures {
-    let byte = |number: i32| u8::try_from(number.clamp(0, 255)).unwrap_or(u8::MAX);
+    let byte = |number: i32| number.clamp(0, 254) as u8;
+    let mib = |bytes: i64| (bytes >> 20).min(i64::from(u32::MAX - 1)) as u32;
     Figures {
         index: byte(one.gpu_index),
-        celsius: byte(one.temperature),
-        percent: one.utilization_percent.clamp(0.0, 100.0).round() as u8,
-        watts: u16::try_from(one.power_usage.clamp(0, 65_535)).unwrap_or(u16::MAX),
-        memory_mib: u32::try_from(one.memory_used.max(0) >> 20).unwrap_or(u32::MAX),
+        celsius: one.known_temperature().map_or(u8::MAX, byte),
+        percent: one.known_utilization().map_or(u8::MAX, |percent| percent.round() as u8),
+        watts: one.known_power_usage().map_or(u16::MAX, |watts| watts.min(65_534) as u16),
+        memory_mib: one.known_memory_used().map_or(u32::MAX, mib),
     }
 }
 
 fn unpack(one: &Figures) -> GpuMetrics {
-    GpuMetrics {
-        gpu_index: one.index.into(),
-        temperature: one.celsius.into(),
-        power_usage: one.watts.into(),
-        utilization_percent: one.percent.into(),
-        memory_used: i64::from(one.memory_mib) << 20,
+    let mut metrics = GpuMetrics { gpu_index: one.index.into(), ..GpuMetrics::UNKNOWN };
+    if one.celsius != u8::MAX {
+        metrics.temperature = one.celsius.into();
     }
+    if one.watts != u16::MAX {
+        metrics.power_usage = one.watts.into();
+    }
+    if one.percent != u8::MAX {
+        metrics.utilization_percent = one.percent.into();
+    }
+    if one.memory_mib != u32::MAX {
+        metrics.memory_used = i64::from(one.memory_mib) << 20;
+    }
+    metrics
 }
 
 #[cfg(test)]
@@ -99,7 +107,8 @@ mod tests {
         figures.note(NodeNumber(1), 7, &metrics);
         let (at_ms, back) = figures.of(NodeNumber(1)).unwrap();
         assert_eq!((at_ms, back[0]), (7, told));
-        assert_eq!((back[1].temperature, back[1].memory_used), (0, 0));
+        assert_eq!((back[1].known_temperature(), back[1].known_memory_used()), (None, None));
+        assert_eq!((back[1].known_utilization(), back[1].known_power_usage()), (None, Some(679)));
         assert!(figures.of(NodeNumber(2)).is_none());
     }
 }

@@ -66,8 +66,21 @@ impl Overview {
         if !self.fleet.unhealthy_nodes.is_empty() {
             parts.push("Nodes that want attention".to_owned());
             parts.extend(section(&self.fleet.unhealthy_nodes, now_ms, wide, screen));
+            // The wide table has a column for them.
+            parts.extend(self.causes(screen).filter(|_| !wide));
         }
         parts.join("\n\n")
+    }
+
+    /// Returns why the first few unhealthy nodes are unhealthy.
+    fn causes(&self, screen: Screen) -> Option<String> {
+        let nodes = self.fleet.unhealthy_nodes.iter();
+        let nodes = nodes.filter(|node| !node.health_rule.is_empty() && !node.reason.is_empty());
+        let causes: Vec<_> = nodes
+            .take(5)
+            .map(|node| (node.node_id.as_str(), Cell::from(node.reason.as_str())))
+            .collect();
+        (!causes.is_empty()).then(|| render_pairs(&causes, screen))
     }
 
     fn summary(&self, now_ms: u64) -> Vec<(&'static str, Cell)> {

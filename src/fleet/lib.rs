@@ -20,6 +20,7 @@
 //! | `codec/` | log entries and snapshots, versioned; the state hash |
 //! | `request_table` | outcomes remembered under request ids |
 //! | `spares`, `host_repairs` | when a spare steps in; when a provider is asked to repair a host |
+//! | `gpu_driver` | how many GPUs a node should have while its driver shows none |
 //! | `journal` | the last fleet events |
 //! | `event` | [`EventKind`]: what the journal tells of |
 //! | `level` | [`required_level`]: which builds can apply what |
@@ -33,6 +34,7 @@ mod configuration;
 mod due;
 mod event;
 mod forecast;
+mod gpu_driver;
 mod host_repairs;
 mod ids;
 mod journal;
@@ -63,6 +65,7 @@ mod fleet_test;
 pub use audit::is_audited;
 pub use codec::{ENVELOPE_FORMAT, SNAPSHOT_FORMAT, SnapshotError};
 pub use event::EventKind;
+pub use gpu_driver::{EARLIER_GPUS_LABEL, GPU_DRIVER_CHECK, REPAIR_WAIT_LABEL};
 pub use ids::{
     CommandId, IdError, InstanceId, NodeId, NodeNumber, PoolName, ProviderName, ProviderRef,
     Revision, SessionId,

@@ -133,7 +133,7 @@ impl FleetState {
         for node in self.nodes.in_pool(name.as_str()) {
             into.nodes.show(Arc::clone(node));
             if let Some(seen) = self.nodes.last_seen(node.number) {
-                into.nodes.see(node.number, seen);
+                into.nodes.see(node.number, seen, self.level);
             }
             let came = |history: &&Arc<NodeHistory>| {
                 history.events().first().is_some_and(|event| event.at >= node.pool_since)

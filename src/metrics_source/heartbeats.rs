@@ -2,6 +2,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use navarch_fleet::FleetState;
+use navarch_proto::fleet::PoolSpec;
 
 use super::{
     AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, Reading,
@@ -54,15 +55,18 @@ impl Heartbeats {
         self.histories.note(&question.pool.name, sample, rest_ms)
     }
 
-    fn mean(
+    /// Reads the means of the pass that is under way, or computes those of the pool.
+    fn read<T>(
         &self,
         MetricsQuery { fleet, pool, now_ms, .. }: MetricsQuery<'_>,
-    ) -> Option<Reading<f64>> {
+        value: fn(&Means, &PoolSpec) -> T,
+    ) -> T {
         let prepared = self.means.lock().unwrap_or_else(PoisonError::into_inner);
         if prepared.include(pool, now_ms) {
-            return prepared.get(pool);
+            return value(&prepared, pool);
         }
-        Means::of(AutoscalerPass { fleet, pools: &[pool], now_ms }, Some(&self.liveness)).get(pool)
+        let pass = AutoscalerPass { fleet, pools: &[pool], now_ms };
+        value(&Means::of(pass, Some(&self.liveness)), pool)
     }
 }
 
@@ -77,11 +81,15 @@ impl MetricsSource for Heartbeats {
         *self.means.lock().unwrap_or_else(PoisonError::into_inner) = means;
     }
 
+    fn utilization_ceiling(&self, question: MetricsQuery<'_>) -> Option<f64> {
+        self.read(question, Means::ceiling)
+    }
+
     async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues {
         if !question.needs.utilization {
             return PoolMetricValues::default();
         }
-        match self.mean(question) {
+        match self.read(question, Means::get) {
             Some(reading) => {
                 let looks_back = question.needs.history;
                 let history = looks_back.then(|| self.history(question, reading));
@@ -92,6 +100,10 @@ impl MetricsSource for Heartbeats {
                     ..PoolMetricValues::default()
                 }
             }
+            None if self.utilization_ceiling(question).is_some() => PoolMetricValues {
+                utilization: MetricValue::missing("the GPUs report no utilization, as with MIG"),
+                ..PoolMetricValues::default()
+            },
             None => PoolMetricValues {
                 utilization: MetricValue::missing("no node in service told any lately"),
                 ..PoolMetricValues::default()

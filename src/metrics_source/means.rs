@@ -23,6 +23,8 @@ struct Mean {
     sum: u64,
     count: u32,
     oldest_ms: u64,
+    /// Nodes that have GPUs and send heartbeats without a utilization.
+    unknown: u32,
 }
 
 /// Whether a node counts: people want it at work, and it is heard and not unhealthy.
@@ -75,6 +77,14 @@ impl Means {
         let value = mean.sum as f64 / f64::from(mean.count);
         Some(Reading { value, at_ms: mean.oldest_ms })
     }
+
+    /// Returns the pool's mean if its nodes of unknown utilization are fully busy; none if it has no such node.
+    pub(super) fn ceiling(&self, pool: &PoolSpec) -> Option<f64> {
+        let mean = self.by_pool.get(&pool.name).filter(|mean| mean.unknown > 0)?;
+        #[allow(clippy::cast_precision_loss, reason = "a sum of percentages is far below 2^53")]
+        let sum = (mean.sum + u64::from(mean.unknown) * 100) as f64;
+        Some(sum / f64::from(mean.count + mean.unknown))
+    }
 }
 
 impl Mean {
@@ -83,22 +93,26 @@ impl Mean {
             return;
         }
         let Some((at_ms, percent)) = last_beat(fleet, node, beat, now_ms) else { return };
+        if percent == UTILIZATION_UNKNOWN {
+            self.unknown += u32::from(node.gpu_count > 0);
+            return;
+        }
         self.sum += u64::from(percent);
         self.count += 1;
         self.oldest_ms = self.oldest_ms.min(at_ms);
     }
 }
 
-/// When a node last told its utilisation, and how much, if that was lately. What the session has not heard yet the log
+/// Returns the time and utilization of a node's last heartbeat, if it is recent. What the session has not heard yet the log
 /// may know, so that a new leader does not start blind.
 fn last_beat(fleet: &FleetState, node: &Node, beat: Beat, now_ms: u64) -> Option<(u64, u8)> {
     let (at_ms, percent) = if beat.seen_ms == 0 {
         let LastSeen { at, utilization } = fleet.last_seen(node.number)?;
-        (at.as_ms(), utilization?)
+        (at.as_ms(), utilization.unwrap_or(UTILIZATION_UNKNOWN))
     } else {
         (beat.seen_ms, beat.utilization)
     };
     let fresh_ms = liveness::timeout_ms(fleet.settings(), beat.told_interval_ms);
     let is_fresh = at_ms.saturating_add(fresh_ms) >= now_ms;
-    (is_fresh && percent != UTILIZATION_UNKNOWN).then_some((at_ms, percent))
+    is_fresh.then_some((at_ms, percent))
 }

@@ -42,6 +42,12 @@ pub trait MetricsSource: Send + Sync {
 
     /// What it has on a pool. An error is no data, with the reason.
     async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues;
+
+    /// Returns the highest value that the pool's utilization can have, in percent, if the source lacks it for some nodes. The pool
+    /// shrinks only if it would also shrink at this value. It must not block.
+    fn utilization_ceiling(&self, _question: MetricsQuery<'_>) -> Option<f64> {
+        None
+    }
 }
 
 /// The old name of [`MetricsQuery`].

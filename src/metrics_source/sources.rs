@@ -63,7 +63,16 @@ impl Sources {
 
     /// Asks for a pool's figures. A source is asked only for what those before it do not have.
     pub async fn ask(&self, question: MetricsQuery<'_>) -> Found {
+        self.ask_with_ceiling(question).await.0
+    }
+
+    /// Also returns the [ceiling](MetricsSource::utilization_ceiling) of the utilization, if part of it is unknown.
+    pub(crate) async fn ask_with_ceiling(
+        &self,
+        question: MetricsQuery<'_>,
+    ) -> (Found, Option<f64>) {
         let mut search = Search::new(question);
+        let mut ceiling = None;
         for name in self.order(question.pool) {
             let needs = search.open();
             if needs.is_none() {
@@ -74,8 +83,13 @@ impl Sources {
                 continue;
             };
             search.take(name, self.ask_one(&**source, MetricsQuery { needs, ..question }).await);
+            if needs.utilization {
+                let own = catch_unwind(AssertUnwindSafe(|| source.utilization_ceiling(question)));
+                // The source that provides the value decides whether it is complete.
+                ceiling = own.ok().flatten().or(ceiling.filter(|_| search.open().utilization));
+            }
         }
-        search.found()
+        (search.found(), ceiling)
     }
 
     /// A source may be anybody's: one that hangs or panics has no data, and the others are asked all the same.

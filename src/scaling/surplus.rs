@@ -34,7 +34,8 @@ pub(crate) fn removal_order<'a>(
     let rank = |one: &Arc<Instance>| match fleet.node_of_instance(one.id.as_str()) {
         Some(node) => {
             let utilization = last_seen(node).and_then(|seen| seen.utilization);
-            (condition(node), utilization.unwrap_or_default(), one.created_at)
+            // A node whose utilization is unknown may be the busiest.
+            (condition(node), utilization.unwrap_or(u8::MAX), one.created_at)
         }
         // Nobody works on a machine that has not registered.
         None => (1, 0, one.created_at),

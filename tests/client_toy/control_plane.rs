@@ -91,6 +91,7 @@ impl ControlPlaneService for Service {
                 health_check_interval_seconds: state.check_interval,
                 heartbeat_interval_seconds: state.heartbeat_interval,
                 enabled_health_checks: ["boot", "nvml", "xid"].map(str::to_owned).to_vec(),
+                expected_gpus: 0,
             }
         };
         self.answer(RegisterNodeResponse {

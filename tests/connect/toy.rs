@@ -193,6 +193,7 @@ impl control::ControlPlaneService for Toy {
                 health_check_interval_seconds: 60,
                 heartbeat_interval_seconds: 30,
                 enabled_health_checks: vec!["boot".to_owned(), "nvml".to_owned()],
+                expected_gpus: 0,
             }),
             secret_accepted: false,
         })

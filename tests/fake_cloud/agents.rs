@@ -74,6 +74,7 @@ impl ControlPlaneService for Replica {
                 health_check_interval_seconds: 60,
                 heartbeat_interval_seconds: 30,
                 enabled_health_checks: vec!["boot".to_owned()],
+                expected_gpus: 0,
             }),
             secret_accepted: false,
         }))

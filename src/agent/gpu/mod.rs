@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`GpuSource`] (`source`) | what the agent asks of GPUs |
 //! | [`NvmlGpus`] | NVIDIA's library, loaded at run time, with its XID events, memory errors and heat |
-//! | `nvml_library` | that library, which is let go of while GPUs are reset |
+//! | `nvml_library` | that library, which is closed while GPUs are reset and loaded again after a failure |
+//! | `nvml_readings` | metrics and processes of one GPU, each of which may be unknown |
 //! | [`GpuEvents`] (`events`), [`GpuReading`] | what they have to tell: events, and readings of counters and temperatures |
 //! | `counters` | events of readings: figures that only grow, and heat |
 //! | [`FakeGpus`] | plausible figures without hardware |
@@ -19,6 +20,7 @@ mod fake;
 mod none;
 mod nvml;
 mod nvml_library;
+mod nvml_readings;
 mod pci;
 mod probe;
 mod repair_state;
@@ -35,19 +37,14 @@ pub use events::{GpuEvents, GpuReading};
 pub use fake::FakeGpus;
 pub use none::NoGpus;
 pub use nvml::NvmlGpus;
+use nvml_library::NvmlLibrary;
 pub(super) use pci::{GpuMap, PciAddress};
 pub(super) use probe::GpuProbe;
-pub use source::{GpuError, GpuSource, XidWatch};
+pub use source::{DriverFault, DriverFaultKind, GpuError, GpuSource, XidWatch};
 
-/// The GPUs that NVML finds on this machine, or none with the reason where the library is absent.
+/// Returns the GPUs that NVML finds on this machine. While NVML is absent or does not start, the source reports why and keeps trying.
 pub fn detect(clock: &Clock, spawner: &dyn Spawner) -> Arc<dyn GpuSource> {
-    match NvmlGpus::open(clock.clone(), spawner) {
-        Ok(gpus) => Arc::new(gpus),
-        Err(error) => {
-            tracing::info!(%error, "no NVML: this node has no GPUs that the agent can see");
-            Arc::new(NoGpus::because(error.to_string()))
-        }
-    }
+    Arc::new(NvmlGpus::watch(NvmlLibrary::load(), clock.clone(), spawner))
 }
 
 #[cfg(test)]
@@ -60,8 +57,8 @@ mod tests {
     #[tokio::test]
     async fn what_is_detected_answers() {
         let source = detect(&Clock::system(), &*SystemSpawner::current());
-        let described = source.describe().unwrap();
-        assert_eq!(source.sample().unwrap().len(), described.len());
-        assert_eq!(source.name() == "none", described.is_empty());
+        let described = source.describe().unwrap_or_default();
+        assert_eq!(source.sample().unwrap_or_default().len(), described.len());
+        assert_eq!(source.driver_fault().is_some(), described.is_empty());
     }
 }

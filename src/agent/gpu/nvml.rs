@@ -7,7 +7,9 @@ use std::{
 };
 
 use super::{
-    GpuError, GpuEvents, GpuReading, GpuSource, XidWatch, nvml_library::NvmlLibrary,
+    DriverFault, DriverFaultKind, GpuError, GpuEvents, GpuReading, GpuSource, XidWatch,
+    nvml_library::NvmlLibrary,
+    nvml_readings::{self, bytes},
     repair_state::RepairStates,
 };
 use navarch_host::{Clock, Spawner};
@@ -27,6 +29,8 @@ use nvml_wrapper::{
 
 /// How long the watching thread waits before it looks whether it is still wanted, milliseconds.
 const WAIT_MS: u32 = 1_000;
+/// How long the watching thread waits before it tries again to load a library that did not start.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Counters and temperatures are read once in so many waits.
 const READ_EVERY: u64 = 10;
 /// A GPU that tells neither where it slows down nor whether it does is hot from here on, degrees Celsius.
@@ -53,8 +57,15 @@ impl NvmlGpus {
     ///
     /// The library is absent, or finds no driver.
     pub fn open(clock: Clock, spawner: &dyn Spawner) -> Result<Self, GpuError> {
+        let library = NvmlLibrary::load();
+        library.get()?;
+        Ok(Self::watch(library, clock, spawner))
+    }
+
+    /// Starts the thread, which also loads the library again for as long as it does not start.
+    pub(super) fn watch(library: NvmlLibrary, clock: Clock, spawner: &dyn Spawner) -> Self {
         let watch = Arc::new(Watch {
-            library: NvmlLibrary::load()?,
+            library,
             clock,
             news: Mutex::new(GpuEvents::default()),
             watching: AtomicBool::new(false),
@@ -65,7 +76,26 @@ impl NvmlGpus {
         if let Err(error) = spawner.thread("gpu watch", Box::new(body)) {
             watch.ended(&format!("its thread did not start: {error}"));
         }
-        Ok(Self { watch })
+        Self { watch }
+    }
+
+    fn count(&self, nvml: &Nvml) -> Result<u32, GpuError> {
+        nvml.device_count().map_err(|error| self.watch.library.failed("count the GPUs", &error))
+    }
+
+    /// Queries every GPU, and fails if the query fails for one.
+    fn of_each<T>(
+        &self,
+        verb: &str,
+        query: fn(&Nvml, u32) -> Result<T, NvmlError>,
+    ) -> Result<Vec<T>, GpuError> {
+        let library = &self.watch.library;
+        let nvml = library.get()?;
+        let of_one = |index| {
+            query(&nvml, index)
+                .map_err(|error| library.failed(&format!("{verb} GPU {index}"), &error))
+        };
+        (0..self.count(&nvml)?).map(of_one).collect()
     }
 }
 
@@ -87,25 +117,6 @@ fn describe_one(
     })
 }
 
-fn sample_one(nvml: &Nvml, index: u32) -> Result<GpuMetrics, NvmlError> {
-    let device = nvml.device_by_index(index)?;
-    let temperature = device.temperature(TemperatureSensor::Gpu)?;
-    // Not every board tells these (MIG, virtual GPUs): 0 then, while a lost GPU fails above.
-    let milliwatts = device.power_usage().unwrap_or(0);
-    let utilization = device.utilization_rates().map_or(0, |rates| rates.gpu);
-    Ok(GpuMetrics {
-        gpu_index: i32::try_from(index).unwrap_or(i32::MAX),
-        temperature: i32::try_from(temperature).unwrap_or(i32::MAX),
-        power_usage: i32::try_from(milliwatts / 1_000).unwrap_or(i32::MAX),
-        utilization_percent: f64::from(utilization),
-        memory_used: device.memory_info().map_or(0, |memory| bytes(memory.used)),
-    })
-}
-
-fn count(nvml: &Nvml) -> Result<u32, GpuError> {
-    nvml.device_count().map_err(|error| failed("count the GPUs", &error))
-}
-
 impl GpuSource for NvmlGpus {
     fn name(&self) -> &'static str {
         "nvml"
@@ -116,9 +127,10 @@ impl GpuSource for NvmlGpus {
     }
 
     fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
-        let nvml = self.watch.library.get()?;
+        let library = &self.watch.library;
+        let nvml = library.get()?;
         let driver = nvml.sys_driver_version();
-        let driver = driver.map_err(|error| failed("read the driver's version", &error))?;
+        let driver = driver.map_err(|error| library.failed("read the driver's version", &error))?;
         let cuda = nvml.sys_cuda_driver_version().map_or_else(
             |_| String::new(),
             |version| {
@@ -126,9 +138,9 @@ impl GpuSource for NvmlGpus {
                 format!("{major}.{}", cuda_driver_version_minor(version))
             },
         );
-        let described = (0..count(&nvml)?).map(|index| {
+        let described = (0..self.count(&nvml)?).map(|index| {
             let gpu = describe_one(&nvml, index, (&driver, &cuda));
-            gpu.map_err(|error| failed(&format!("describe GPU {index}"), &error))
+            gpu.map_err(|error| library.failed(&format!("describe GPU {index}"), &error))
         });
         let (gpus, lost): (Vec<_>, Vec<_>) = described.partition(Result::is_ok);
         // One that is lost must not keep the others from being registered: that it is missing is seen there.
@@ -139,24 +151,15 @@ impl GpuSource for NvmlGpus {
     }
 
     fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
-        let nvml = self.watch.library.get()?;
-        (0..count(&nvml)?)
-            .map(|index| {
-                sample_one(&nvml, index)
-                    .map_err(|error| failed(&format!("read GPU {index}"), &error))
-            })
-            .collect()
+        self.of_each("read", nvml_readings::sample)
     }
 
     fn processes(&self) -> Result<u32, GpuError> {
-        let nvml = self.watch.library.get()?;
-        let devices = (0..count(&nvml)?).filter_map(|index| nvml.device_by_index(index).ok());
-        // A GPU that does not tell, for it is lost, has none that could be waited for.
-        let of = |device: Device<'_>| {
-            let compute = device.running_compute_processes_count().unwrap_or(0);
-            compute.saturating_add(device.running_graphics_processes_count().unwrap_or(0))
-        };
-        Ok(devices.map(of).sum())
+        Ok(self.of_each("list the processes of", nvml_readings::processes)?.into_iter().sum())
+    }
+
+    fn driver_fault(&self) -> Option<DriverFault> {
+        self.watch.library.fault()
     }
 
     fn release(&self) {
@@ -172,6 +175,11 @@ impl GpuSource for NvmlGpus {
     }
 
     fn xid_watch(&self) -> XidWatch {
+        match self.driver_fault() {
+            Some(fault) if fault.kind == DriverFaultKind::NotInstalled => return XidWatch::NoGpus,
+            Some(fault) => return XidWatch::Blind(fault.reason),
+            None => {}
+        }
         if self.watch.watching.load(Ordering::Acquire) {
             return XidWatch::Watching;
         }
@@ -196,18 +204,23 @@ fn watch_library(shared: &Weak<Watch>) {
     // Nobody sends: waiting for it is a pause that needs no runtime.
     let (_sender, pause) = sync_channel::<()>(0);
     while let Some(watch) = shared.upgrade() {
+        watch.library.retry();
         let library = watch.library.get();
-        drop(watch);
-        match library {
-            Ok(nvml) => watch_gpus(&nvml, shared),
-            Err(error) => blind(shared, &error.to_string()),
+        let has_failed = watch.library.fault().is_some();
+        if let Err(error) = &library {
+            watch.ended(&error.0);
         }
-        let _ = pause.recv_timeout(Duration::from_millis(WAIT_MS.into()));
+        drop(watch);
+        if let Ok(nvml) = library {
+            watch_gpus(&nvml, shared);
+        }
+        let wait = if has_failed { RETRY_AFTER } else { Duration::from_millis(WAIT_MS.into()) };
+        let _ = pause.recv_timeout(wait);
     }
 }
 
 /// Waits for XIDs and reads counters until the library is to be let go of, or nobody holds the watch any more.
-fn watch_gpus(nvml: &Nvml, shared: &Weak<Watch>) {
+fn watch_gpus(nvml: &Arc<Nvml>, shared: &Weak<Watch>) {
     let (_sender, pause) = sync_channel::<()>(0);
     let (mut set, mut repairs) = (None, RepairStates::default());
     for round in 0_u64.. {
@@ -221,7 +234,7 @@ fn watch_gpus(nvml: &Nvml, shared: &Weak<Watch>) {
                 Err(NvmlError::Timeout)
             }
         };
-        let Some(watch) = shared.upgrade().filter(|watch| !watch.library.is_released()) else {
+        let Some(watch) = shared.upgrade().filter(|watch| watch.library.is_current(nvml)) else {
             return;
         };
         match waited {
@@ -322,10 +335,6 @@ fn slowdown(device: &Device<'_>, temperature: Option<u32>) -> Option<u32> {
     }
 }
 
-fn bytes(count: u64) -> i64 {
-    i64::try_from(count).unwrap_or(i64::MAX)
-}
-
 fn health_event(data: &EventData<'_>, wall_ms: u64) -> HealthEvent {
     let code = match data.event_data {
         Some(XidError::Value(code)) => code.to_string(),
@@ -346,8 +355,4 @@ fn health_event(data: &EventData<'_>, wall_ms: u64) -> HealthEvent {
         metrics: [("xid_code".to_owned(), code)].into(),
         event_id: String::new(),
     }
-}
-
-pub(super) fn failed(what: &str, error: &NvmlError) -> GpuError {
-    GpuError(format!("NVML could not {what}: {error}"))
 }

@@ -48,8 +48,8 @@ const FIELDS: [(u32, HealthEventType, &str, &str); 4] = [
 pub(super) struct RepairStates(BTreeMap<String, [u64; 4]>);
 
 impl RepairStates {
-    /// What has changed of a GPU since it was read last; an agent that starts tells what it finds. A field that this board does not
-    /// have is 0.
+    /// What has changed of a GPU since it was read last; an agent that starts tells what it finds. A field that cannot be read
+    /// keeps its last value, so that a failed reading does not make an old fault look new.
     pub(super) fn read(
         &mut self,
         device: &Device<'_>,
@@ -57,9 +57,9 @@ impl RepairStates {
         wall_ms: u64,
     ) -> Vec<HealthEvent> {
         let values = device.field_values_for(&FIELDS.map(|(field, ..)| FieldId(field)));
-        let mut now = [0; 4];
+        let mut now = self.0.get(uuid).copied().unwrap_or_default();
         for (now, value) in now.iter_mut().zip(values.unwrap_or_default()) {
-            *now = value.ok().and_then(|sample| sample.value.ok()).map_or(0, whole);
+            *now = value.ok().and_then(|sample| sample.value.ok()).map_or(*now, whole);
         }
         let changes = self.changes(uuid, now);
         let event =

@@ -31,11 +31,16 @@ pub trait GpuSource: Send + Sync + 'static {
     /// Whether XID errors would show among the events.
     fn xid_watch(&self) -> XidWatch;
 
+    /// Returns why the driver is not running; none while it is. It never blocks.
+    fn driver_fault(&self) -> Option<DriverFault> {
+        None
+    }
+
     /// How many programs use the GPUs.
     ///
     /// # Errors
     ///
-    /// The driver does not answer properly.
+    /// The number is unknown for at least one GPU.
     fn processes(&self) -> Result<u32, GpuError> {
         Ok(0)
     }
@@ -56,6 +61,27 @@ pub enum XidWatch {
     Watching,
     /// They go unseen, and why.
     Blind(String),
+}
+
+/// Why the GPU driver is not running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DriverFault {
+    /// What the failure shows about the machine.
+    pub kind: DriverFaultKind,
+    /// The cause, for people.
+    pub reason: String,
+}
+
+/// What a driver that is not running shows about its machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DriverFaultKind {
+    /// The library is absent, as in a container without GPUs.
+    NotInstalled,
+    /// The library is present and does not start. That is also so on a machine without GPUs that boots a GPU image.
+    NotRunning,
+    /// The library and the loaded kernel module differ. The module loads only where there is a GPU.
+    VersionMismatch,
 }
 
 /// The GPU driver does not answer properly.

@@ -6,6 +6,7 @@ mod drain_outcome;
 mod get_instance;
 mod get_node;
 mod get_node_commands;
+pub(super) mod gpu_driver;
 mod heartbeat;
 mod issue_command;
 mod list_instances;

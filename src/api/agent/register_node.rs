@@ -5,7 +5,7 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::{agent_author, another_machine};
+use super::{agent_author, another_machine, gpu_driver};
 use crate::{
     api::{
         bought_machine,
@@ -45,6 +45,8 @@ pub(in crate::api) async fn register_node(
     }
     let author = agent_author(&request.node_id);
     require_same_pool(&call, &fleet, &mut request)?;
+    gpu_driver::keep_earlier_count(&fleet, &mut request);
+    let node_id = request.node_id.clone();
     let has_secret = fleet.node(&request.node_id).is_some_and(|node| node.secret.is_some());
     let is_shared = call.context.principal == Principal::Agent;
     let register = RegisterNode {
@@ -56,10 +58,12 @@ pub(in crate::api) async fn register_node(
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
+    let expected_gpus = fleet.node(&node_id).map_or(0, |node| fleet.expected_gpus(node));
+    let config = NodeConfig { expected_gpus, ..node_config(fleet.settings(), fleet.node_count()) };
     let message = RegisterNodeResponse {
         success: true,
         message: "registered".to_owned(),
-        config: Some(node_config(fleet.settings(), fleet.node_count())),
+        config: Some(config),
         secret_accepted,
     };
     Ok(Answer { message, index: committed.index })
@@ -123,6 +127,7 @@ fn node_config(settings: &Settings, nodes: usize) -> NodeConfig {
         health_check_interval_seconds: seconds(settings.health_check_interval_ms),
         heartbeat_interval_seconds: seconds(interval_hint_ms(settings, nodes).into()),
         enabled_health_checks: settings.enabled_health_checks.clone(),
+        ..NodeConfig::default()
     }
 }
 

@@ -5,14 +5,14 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::agent_author;
+use super::{agent_author, gpu_driver};
 use crate::{
     api::{
         call::{Answer, Call, require_node_id, unknown_node},
         errors,
     },
     health::Verdict,
-    store::ProposeError,
+    store::{Committed, ProposeError},
 };
 
 /// How often a report is judged again because policy, node or history moved under it: of reports of one node at once, each
@@ -22,10 +22,11 @@ const JUDGEMENTS: u32 = 8;
 /// Judges a report before the log, and logs the verdict.
 pub(in crate::api) async fn report_health(
     call: Call,
-    request: ReportHealthRequest,
+    mut request: ReportHealthRequest,
 ) -> Result<Answer<ReportHealthResponse>, Status> {
     require_node_id(&request.node_id)?;
     let author = agent_author(&request.node_id);
+    judge_driver(&call, &mut request);
     let mut last = None;
     for _ in 0..JUDGEMENTS {
         let (verdict, proposal) = judge(&call, &request).await?;
@@ -34,6 +35,7 @@ pub(in crate::api) async fn report_health(
         match proposed.await {
             Ok(committed) => {
                 call.api.health.judged(&verdict);
+                let committed = recover(&call, &request).await.unwrap_or(committed);
                 let node_status = committed.accepted.node_status;
                 let message = ReportHealthResponse { acknowledged: true, node_status };
                 return Ok(Answer { message, index: committed.index });
@@ -43,6 +45,22 @@ pub(in crate::api) async fn report_health(
         }
     }
     Err(last.map_or_else(|| Status::internal("not judged"), |error| errors::from_propose(&error)))
+}
+
+fn judge_driver(call: &Call, request: &mut ReportHealthRequest) {
+    let fleet = call.api.store.view().fleet;
+    if let Some(node) = fleet.node(&request.node_id) {
+        let now = LogTime::from_ms(call.api.store.log_time_ms());
+        gpu_driver::judge(&fleet, node, &mut request.results, now);
+    }
+}
+
+/// Returns a node to service whose GPU driver runs again. If that fails, the next report tries again.
+async fn recover(call: &Call, request: &ReportHealthRequest) -> Option<Committed> {
+    let store = &call.api.store;
+    let uncordon = gpu_driver::recovery(&store.view().fleet, &request.node_id, &request.results)?;
+    let author = agent_author(&request.node_id);
+    store.propose(Kind::UncordonNode(uncordon), &author, call.context.deadline).await.ok()
 }
 
 fn stale(error: &ProposeError) -> bool {

@@ -270,7 +270,7 @@ fn legend() -> Markup {
     html! {
         div class="legend" aria-hidden="true" {
             span { "idle" span class="sq" { i class="a" {} i class="b" {} i class="c" {} i class="d" {} } "busy" }
-            (entry(&["n"], "booting")) (entry(&["r"], "spare")) (entry(&["k"], "cordoned")) (entry(&["h"], "draining")) (entry(&["o"], "degraded"))
+            (entry(&["u"], "utilization unknown")) (entry(&["n"], "booting")) (entry(&["r"], "spare")) (entry(&["k"], "cordoned")) (entry(&["h"], "draining")) (entry(&["o"], "degraded"))
             (entry(&["s"], "silent")) (entry(&["x"], "unhealthy")) (entry(&["w"], "wanted, not there yet"))
         }
     }

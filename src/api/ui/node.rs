@@ -166,17 +166,17 @@ fn row(gpu: &GpuInfo, own: Option<&GpuMetrics>, week: &Week, now: LogTime) -> Ma
     let cell = |name: &str, text: Option<(String, &str, i64)>| {
         html! { td data-l=(name) { @match text {
             Some((text, unit, percent)) => { (text) " " span class="unit" { (unit) } (bar(u32::try_from(percent.max(0)).unwrap_or(100))) },
-            None => span class="faint" { "not told" },
+            None => span class="faint" { "unknown" },
         } } }
     };
     let percent_of = |part: i64, whole: i64| (part * 100).checked_div(whole).unwrap_or(0);
     html! {
         tr class=[(week.faults > 0).then_some("hot")] {
             th scope="row" title=(clean(&gpu.uuid)) { (gpu.index) }
-            (cell("Heat", own.map(|one| (one.temperature.to_string(), "°C", one.temperature.into()))))
-            (cell("Power", own.map(|one| (one.power_usage.to_string(), "W", percent_of(one.power_usage.into(), MOST_WATTS.into())))))
-            (cell("Use", own.map(|one| (format!("{:.0}", one.utilization_percent), "%", percent_from(one.utilization_percent)))))
-            (cell("Memory", own.map(|one| (format!("{}", one.memory_used >> 30), "GiB", percent_of(one.memory_used, gpu.memory_total)))))
+            (cell("Heat", own.and_then(GpuMetrics::known_temperature).map(|degrees| (degrees.to_string(), "°C", degrees.into()))))
+            (cell("Power", own.and_then(GpuMetrics::known_power_usage).map(|watts| (watts.to_string(), "W", percent_of(watts.into(), MOST_WATTS.into())))))
+            (cell("Use", own.and_then(GpuMetrics::known_utilization).map(|percent| (format!("{percent:.0}"), "%", percent_from(percent)))))
+            (cell("Memory", own.and_then(GpuMetrics::known_memory_used).map(|used| (format!("{}", used >> 30), "GiB", percent_of(used, gpu.memory_total)))))
             td data-l="Faults" { @if week.faults > 0 { b class="bad" { (week.faults) } } @else { span class="faint" { "none" } } }
             td class="week full" { (week.picture(now)) }
         }

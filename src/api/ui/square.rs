@@ -24,8 +24,8 @@ pub(super) enum Square {
     Cordoned,
     Booting,
     Spare,
-    /// By quarters of its GPUs' use.
-    Serving(u8),
+    /// By quarters of its GPUs' use, if that is known.
+    Serving(Option<u8>),
 }
 
 impl Square {
@@ -44,7 +44,7 @@ impl Square {
             SchedulingState::Cordoned if node.spare_since.is_some() => Self::Spare,
             SchedulingState::Cordoned => Self::Cordoned,
             SchedulingState::Active | SchedulingState::Terminated => {
-                Self::Serving(seen.utilization(node).unwrap_or(0) / 25)
+                Self::Serving(seen.utilization(node).map(|percent| percent / 25))
             }
         }
     }
@@ -58,9 +58,10 @@ impl Square {
             Self::Cordoned => "k",
             Self::Booting => "n",
             Self::Spare => "r",
-            Self::Serving(0) => "a",
-            Self::Serving(1) => "b",
-            Self::Serving(2) => "c",
+            Self::Serving(None) => "u",
+            Self::Serving(Some(0)) => "a",
+            Self::Serving(Some(1)) => "b",
+            Self::Serving(Some(2)) => "c",
             Self::Serving(_) => "d",
         }
     }
@@ -154,7 +155,7 @@ mod tests {
     fn many_machines_share_a_square_and_no_state_is_hidden() {
         assert_eq!([1, 4_000, 4_001, 130_000].map(unit), [1, 1, 10, 100]);
         let mut squares: Vec<_> =
-            (0..999).map(|one| (format!("n{one}"), Square::Serving(3))).collect();
+            (0..999).map(|one| (format!("n{one}"), Square::Serving(Some(3)))).collect();
         squares.push(("sick".to_owned(), Square::Unhealthy));
         let band = band("z", &squares, 100).into_string();
         assert_eq!(band.matches("class=\"d\"").count(), 10);

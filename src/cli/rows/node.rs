@@ -134,13 +134,12 @@ fn event_line(event: &DecidingEvent) -> String {
 
 fn gpu_line(gpu: &GpuInfo) -> String {
     const GIB: i64 = 1 << 30;
+    let memory = match gpu.memory_total {
+        ..=0 => "(memory unknown)".to_owned(),
+        bytes => format!("{} GiB", bytes / GIB),
+    };
     format!(
-        "{} {} {} GiB {} {} driver {}",
-        gpu.index,
-        gpu.name,
-        gpu.memory_total / GIB,
-        gpu.uuid,
-        gpu.pci_bus_id,
-        gpu.driver_version
+        "{} {} {memory} {} {} driver {}",
+        gpu.index, gpu.name, gpu.uuid, gpu.pci_bus_id, gpu.driver_version
     )
 }

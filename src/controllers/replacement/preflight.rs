@@ -38,7 +38,7 @@ fn step(
         return Some(serve(node, &format!("{name} is skipped: it ran before the restore")));
     }
     let Some(check) = check else {
-        return Some(Kind::QueueCommand(order(node, (name, since), now_ms)));
+        return Some(Kind::QueueCommand(order(fleet, node, (name, since), now_ms)));
     };
     match check.state {
         CommandState::Queued | CommandState::Delivered => None,
@@ -61,8 +61,15 @@ fn is_check(command: &NodeCommand, since: LogTime) -> bool {
     purpose == Some(PURPOSE.1) && command.issued_at >= since
 }
 
-fn order(node: &Node, (name, since): (&str, LogTime), now_ms: u64) -> QueueCommand {
-    let parameters = [("name", name), PURPOSE, ("gpus", &node.gpu_count.to_string())]
+fn order(
+    fleet: &FleetState,
+    node: &Node,
+    (name, since): (&str, LogTime),
+    now_ms: u64,
+) -> QueueCommand {
+    // The expected count has a parameter of its own: an agent of an earlier release would apply `gpus` even without NVML.
+    let (found, expected) = (node.gpu_count.to_string(), fleet.expected_gpus(node).to_string());
+    let parameters = [("name", name), PURPOSE, ("gpus", &found), ("expected_gpus", &expected)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
     QueueCommand {
         // The same from every leader that sees the same.

@@ -30,8 +30,8 @@ pub(in crate::controllers) struct Autoscaler {
     schedulers: Schedulers,
 }
 
-/// The figures of the pools that need any, by name.
-type Gathered<'a> = BTreeMap<&'a str, Found>;
+/// The figures of the pools that need any, by name, each with the ceiling of a utilization that is partly unknown.
+type Gathered<'a> = BTreeMap<&'a str, (Found, Option<f64>)>;
 
 /// A pool's machines that run but are no capacity.
 #[derive(Clone, Copy, Default)]
@@ -64,7 +64,7 @@ impl Autoscaler {
         let busy: Vec<_> = busy.map(|question| question.pool).collect();
         self.metrics.prepare(AutoscalerPass { fleet, pools: &busy, now_ms });
         let asked = questions.into_iter().map(|question| async move {
-            (question.pool.name.as_str(), self.metrics.ask(question).await)
+            (question.pool.name.as_str(), self.metrics.ask_with_ceiling(question).await)
         });
         join_all(asked).await.into_iter().collect()
     }
@@ -86,7 +86,7 @@ fn plan(
     let decide = |spec: &PoolSpec| {
         let name = spec.name.as_str();
         let pool = fleet.pool(name).filter(|pool| !rests(spec, pool, autoscalers, now_ms))?;
-        let found = gathered.get(name).cloned().unwrap_or_default();
+        let (found, ceiling) = gathered.get(name).cloned().unwrap_or_default();
         let ailing = ailing.get(name).copied().unwrap_or_default();
         let demand = match schedulers.of(fleet, &pool.name, now_ms) {
             _ if !spec.autoscaling.as_ref().is_some_and(needs_demand) => None,
@@ -107,7 +107,8 @@ fn plan(
             scale_down_after_ms: pool.cooldown.down.map_or(0, LogTime::as_ms),
             hold_until_ms: pool.hold_until.map_or(0, LogTime::as_ms),
         };
-        let decision = autoscalers.plan(spec, &view, gates);
+        let decision =
+            decide_safely(&mut view, ceiling, |view| autoscalers.plan(spec, view, gates));
         // What is not bought while a breaker is open must not be bought when it closes: the nodes may serve again by then.
         let stopped = fleet.pool_stopped_by(name, LogTime::from_ms(now_ms)).is_some();
         let waits = pool.paused || (decision.cause == Cause::Repair && stopped);
@@ -116,6 +117,27 @@ fn plan(
         Some(Kind::SetPoolTarget(SetPoolTarget { inputs, ..decided }))
     };
     pools(fleet).filter_map(decide).collect()
+}
+
+/// Decides by the known utilization, but shrinks a pool only if that is also right when its nodes of unknown utilization are fully
+/// busy. Otherwise the pool has no data, and `view` is changed to record that.
+fn decide_safely(
+    view: &mut PoolView,
+    ceiling: Option<f64>,
+    decide: impl Fn(&PoolView) -> Decision,
+) -> Decision {
+    let decision = decide(view);
+    if ceiling.is_none() || decision.target >= view.target {
+        return decision;
+    }
+    let if_busy = decide(&PoolView { utilization: ceiling, ..view.clone() });
+    if if_busy.target <= decision.target {
+        return decision;
+    }
+    let reason = "some nodes report no GPU utilization, and may be busy";
+    view.utilization = None;
+    reason.clone_into(&mut view.origins.utilization);
+    Decision::no_data(&PoolView { limits: decision.limits, ..view.clone() }, reason)
 }
 
 /// A pool whose strategy has what the scheduler told.

@@ -11,3 +11,5 @@ pub(super) mod autoscaler;
 pub(super) mod retirement;
 pub(super) mod scale_down;
 pub(super) mod spares;
+#[cfg(test)]
+mod unknown_utilization_test;

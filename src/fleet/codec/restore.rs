@@ -77,7 +77,7 @@ impl FleetState {
             Item::Node(record) => self.restore_node(&record)?,
             Item::LastSeen(record) => {
                 let (number, seen) = node::from_last_seen(record);
-                self.nodes.see(number, seen);
+                self.nodes.see(number, seen, self.level);
             }
             Item::Instance(record) => {
                 let record = instance::from_record(record, &mut self.texts)?;

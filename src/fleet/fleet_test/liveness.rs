@@ -2,7 +2,7 @@
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
-    fleet::{ClearLost, ForgetNode, RecordDigest, RejectionCode, proposal::Kind},
+    fleet::{ClearLost, ForgetNode, RecordDigest, RejectionCode, SetLevel, proposal::Kind},
 };
 
 use super::{
@@ -86,4 +86,19 @@ fn a_later_heartbeat_clears_the_loss() {
     assert_eq!(seen.at.as_ms(), START_MS + 89_999);
     let applied = fleet.apply(clear(START_MS + 90_000));
     assert!(applied.events.is_empty(), "clearing twice is no news");
+}
+
+#[test]
+fn unknown_utilization_replaces_the_previous_value_from_level_2() {
+    for (level, expected) in [(1, Some(0)), (2, None)] {
+        let mut fleet = fleet_with_node();
+        for level in 1..=level {
+            fleet.accept(Kind::SetLevel(SetLevel { level }));
+        }
+        fleet.advance(10_000);
+        fleet.accept(digest(START_MS + 8000, &[1], &[0], &[0]));
+        fleet.accept(digest(START_MS + 9000, &[1], &[0], &[255]));
+        let seen = fleet.state.last_seen(crate::NodeNumber(1)).unwrap();
+        assert_eq!(seen.utilization, expected, "level {level}");
+    }
 }

@@ -10,9 +10,9 @@ use super::{
         Fleet, apply_spec, node_request, order, pool_spec, purchase, register, register_plain,
         spec, verdict,
     },
-    instances::{give_up, gone, instance_of, state_of, terminate},
+    instances::{fail, give_up, gone, instance_of, state_of, terminate},
 };
-use crate::InstanceState;
+use crate::{GPU_DRIVER_CHECK, InstanceState};
 
 fn fleet(level: u32) -> Fleet {
     let mut fleet = Fleet::configured();
@@ -88,6 +88,25 @@ fn a_machine_with_fewer_gpus_than_were_sold_is_unhealthy() {
         if unhealthy {
             assert_eq!(&*node.health.reason, "7 of 8 expected GPUs found");
         }
+    }
+}
+
+#[test]
+fn failed_driver_quarantines_no_gpus_from_level_2() {
+    for (level, rule, quarantined) in
+        [(1, GPU_DRIVER_CHECK, 8), (2, GPU_DRIVER_CHECK, 0), (2, "boot", 8)]
+    {
+        let mut fleet = fleet(1);
+        if level > 1 {
+            fleet.accept(Kind::SetLevel(SetLevel { level }));
+        }
+        fleet.accept(order("i1", "a"));
+        fleet.accept(purchase("i1", "m1"));
+        fleet.accept(register_plain("m1"));
+        let unhealthy = verdict("m1", HealthStatus::Unhealthy, HealthStatus::Unknown);
+        fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: rule.to_owned(), ..unhealthy }));
+        fleet.accept(fail("i1", FailureKind::NodeUnhealthy));
+        assert_eq!(fleet.state.given_up_gpus.len(), quarantined, "level {level}, {rule}");
     }
 }
 

@@ -26,6 +26,8 @@ pub(super) fn remember(
     (instance, reason): (&Instance, &str),
 ) {
     let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
+    // A driver that does not run is no evidence against the hardware.
+    let node = node.filter(|node| state.level() < 2 || !node.health.is_only_gpu_driver());
     let uuids = node.map(|node| uuids(node)).unwrap_or_default();
     let gpu = QuarantinedGpu {
         instance_id: Arc::from(instance.id.as_str()),

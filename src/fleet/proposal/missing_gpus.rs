@@ -13,8 +13,8 @@ use crate::{
 /// The rule that such a verdict is by.
 const RULE: &str = "gpu-count";
 
-/// Finds a node unhealthy that has fewer GPUs than the machine that was sold. One that reports none has an agent that cannot count
-/// them.
+/// Finds a node unhealthy that has fewer GPUs than the machine that was sold. A node that registers without any is judged by its
+/// health reports instead, which show whether its driver has failed or its agent has no means to count GPUs.
 pub(super) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &NodeId) {
     let Some(node) = state.nodes.get(id.as_str()).cloned() else { return };
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));

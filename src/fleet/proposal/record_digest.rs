@@ -12,6 +12,7 @@ const UNKNOWN_UTILIZATION: u8 = u8::MAX;
 pub(super) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<Accepted, Refusal> {
     check(proposal)?;
     let at = LogTime::from_ms(proposal.at_ms).min(state.log_time);
+    let level = state.level();
     for (place, (number, age_ms)) in proposal.numbers.iter().zip(&proposal.ages_ms).enumerate() {
         let utilization = proposal
             .utilization
@@ -19,7 +20,7 @@ pub(super) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<A
             .filter(|percent| **percent != UNKNOWN_UTILIZATION)
             .map(|percent| (*percent).min(100));
         let seen = LastSeen { at: at.minus_ms(u64::from(*age_ms)), utilization };
-        state.nodes.see(NodeNumber(*number), seen);
+        state.nodes.see(NodeNumber(*number), seen, level);
     }
     Ok(Accepted::default())
 }

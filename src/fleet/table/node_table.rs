@@ -211,11 +211,12 @@ impl NodeTable {
         self.last_seen.iter().map(|(number, seen)| (*number, *seen))
     }
 
-    /// Takes a heartbeat in; an older one than is known changes nothing, and nor does a forgotten node's.
-    pub(crate) fn see(&mut self, number: NodeNumber, seen: LastSeen) {
+    /// Takes a heartbeat in; an older one than is known changes nothing, and nor does a forgotten node's. Below level 2
+    /// an unknown utilization keeps the previous value, which then looks fresh.
+    pub(crate) fn see(&mut self, number: NodeNumber, seen: LastSeen, level: u32) {
         if let Some(known) = self.last_seen.get_mut(&number) {
             if known.at <= seen.at {
-                let utilization = seen.utilization.or(known.utilization);
+                let utilization = seen.utilization.or(known.utilization.filter(|_| level < 2));
                 *known = LastSeen { utilization, ..seen };
             }
         } else if self.by_number.contains_key(&number) {

@@ -5,6 +5,8 @@
  *   recovery GPU ACTION   what the driver wants done
  *   busy GPU COUNT        so many programs use it
  *   hot GPU               it slows down because of heat
+ *   hidden GPU            it provides no metrics and no process list, like one with MIG or a virtual one
+ *   init 0 RESULT         the library does not start, with that result
  *
  * While a program has the library open, there is a file of the same name with .open behind it.
  *
@@ -53,6 +55,7 @@ static int state(const char *word, int gpu)
 
 static int of(void *device) { return *(int *)device; }
 static int answers(void *device) { return state("lost", of(device)) < 0 ? SUCCESS : GPU_IS_LOST; }
+static int unless_hidden(void *device, int refusal) { return state("hidden", of(device)) < 0 ? answers(device) : refusal; }
 
 static void mark_open(int is_open)
 {
@@ -66,7 +69,15 @@ static void mark_open(int is_open)
         unlink(path);
 }
 
-int nvmlInit_v2(void) { mark_open(1); return SUCCESS; }
+int nvmlInit_v2(void)
+{
+    int result = state("init", 0);
+    if (result > 0)
+        return result;
+    mark_open(1);
+    return SUCCESS;
+}
+
 int nvmlShutdown(void) { mark_open(0); return SUCCESS; }
 const char *nvmlErrorString(int result) { return result == GPU_IS_LOST ? "GPU is lost" : "an error"; }
 int nvmlSystemGetDriverVersion(char *text, unsigned length) { snprintf(text, length, "550.54.15"); return SUCCESS; }
@@ -102,7 +113,7 @@ int nvmlDeviceGetMemoryInfo_v2(void *device, struct memory *memory)
     return answers(device);
 }
 
-int nvmlDeviceGetTemperature(void *device, unsigned sensor, unsigned *degrees) { (void)sensor; *degrees = state("hot", of(device)) < 0 ? 40 : 96; return answers(device); }
+int nvmlDeviceGetTemperature(void *device, unsigned sensor, unsigned *degrees) { (void)sensor; *degrees = state("hot", of(device)) < 0 ? 40 : 96; return unless_hidden(device, NOT_SUPPORTED); }
 int nvmlDeviceGetTemperatureThreshold(void *device, unsigned kind, unsigned *degrees) { (void)device; (void)kind; (void)degrees; return NOT_SUPPORTED; }
 
 int nvmlDeviceGetCurrentClocksThrottleReasons(void *device, unsigned long long *reasons)
@@ -111,15 +122,15 @@ int nvmlDeviceGetCurrentClocksThrottleReasons(void *device, unsigned long long *
     return answers(device);
 }
 
-int nvmlDeviceGetPowerUsage(void *device, unsigned *milliwatts) { *milliwatts = 90000; return answers(device); }
-int nvmlDeviceGetUtilizationRates(void *device, struct utilization *rates) { rates->gpu = rates->memory = 0; return answers(device); }
+int nvmlDeviceGetPowerUsage(void *device, unsigned *milliwatts) { *milliwatts = 90000; return unless_hidden(device, NOT_SUPPORTED); }
+int nvmlDeviceGetUtilizationRates(void *device, struct utilization *rates) { rates->gpu = rates->memory = 0; return unless_hidden(device, NOT_SUPPORTED); }
 
 int nvmlDeviceGetComputeRunningProcesses_v3(void *device, unsigned *count, void *processes)
 {
     int busy = state("busy", of(device));
     (void)processes;
     *count = busy < 0 ? 0 : (unsigned)busy;
-    return *count ? INSUFFICIENT_SIZE : answers(device);
+    return *count ? INSUFFICIENT_SIZE : unless_hidden(device, NO_PERMISSION);
 }
 
 int nvmlDeviceGetGraphicsRunningProcesses_v3(void *device, unsigned *count, void *processes) { (void)processes; *count = 0; return answers(device); }

@@ -1,5 +1,7 @@
 //! A real agent on a machine whose GPUs are those of a small library in the place of NVIDIA's.
 
+mod unknown;
+
 use std::{
     fs::{self, Permissions},
     os::{
@@ -44,7 +46,9 @@ fn agent(group: &Group, program: &Path, (node_id, more): (&str, &[&str])) -> (Pa
     fs::create_dir_all(&folder).unwrap();
     compile(&folder);
     let gpus = folder.join("gpus");
-    fs::write(&gpus, "").unwrap();
+    if !gpus.exists() {
+        fs::write(&gpus, "").unwrap();
+    }
     let (servers, state) =
         (group.addresses().join(","), folder.join("state").display().to_string());
     let own = ["agent", "--server", &servers, "--node-id", node_id, "--state-dir", &state];
@@ -108,14 +112,24 @@ async fn errors_are_told_whatever_one_gpu_does() {
 
 /// A group whose pool `lab` has one machine, without an agent; and the machine's id.
 async fn one_machine(turn: &Turn) -> (Group, Client, PathBuf, String) {
-    let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned);
+    one_machine_with(turn, &[], "").await
+}
+
+/// The same with more keys for the server, and for the pool, where each follows a comma.
+async fn one_machine_with(
+    turn: &Turn,
+    server: &[&str],
+    keys: &str,
+) -> (Group, Client, PathBuf, String) {
+    let server = [&["heartbeat_interval: 1s", "autoscale_interval: 1s"], server].concat();
     let sections = "
 providers:
   cloud: {type: http, url: \"http://{cloud}\"}
 pools:
-  lab: {provider: cloud, instance_type: gpu-3x, min_nodes: 0, max_nodes: 2}
+  lab: {provider: cloud, instance_type: gpu-3x, min_nodes: 0, max_nodes: 2KEYS}
 ";
-    let fleet = FleetFile { server: server.into(), sections: sections.to_owned() };
+    let server = server.iter().map(|line| (*line).to_owned()).collect();
+    let fleet = FleetFile { server, sections: sections.replace("KEYS", keys) };
     let options = GroupOptions {
         fleet,
         cloud: Some(vec!["--gpu-count".to_owned(), "3".to_owned()]),
@@ -127,8 +141,12 @@ pools:
     // The machine's agent is the one that is started here.
     let fault = ("/v1/admin/cloud-fault", r#"{"kind": "never-boots"}"#);
     http::put(&turn.host, &group.cloud_address(), fault, LIMIT).await.unwrap();
-    let scaled = said(&group.addresses().join(","), "pool scale lab --nodes 1").await;
-    assert!(scaled.starts_with("0 "), "{scaled}");
+    // A pool with a preflight is configured only after the group has reached level 1.
+    let scaled = until(&turn.host, "the pool", LIMIT, || async {
+        let scaled = said(&group.addresses().join(","), "pool scale lab --nodes 1").await;
+        if scaled.starts_with("0 ") { Ok(()) } else { Err(scaled) }
+    });
+    scaled.await.unwrap();
     let bought = until(&turn.host, "a machine", LIMIT, || machines(&client)).await.unwrap();
     let id = bought[0].clone();
     (group, client, program, id)

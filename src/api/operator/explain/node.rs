@@ -3,7 +3,7 @@ use navarch_proto::api::{DecidingEvent, ExplainResponse, Finding, HealthEventTyp
 use tonic::Status;
 
 use super::{breakers, finding, repair, when};
-use crate::api::call::unknown_node;
+use crate::api::{agent::gpu_driver, call::unknown_node};
 
 /// Why a node has the status that it has.
 pub(super) fn explain(
@@ -90,8 +90,14 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     if !health.latched {
         return text;
     }
-    text +=
-        &format!("; stands until an operator uncordons it, {} reports", health.unhealthy_reports);
+    text += &match gpu_driver::grace_ends(node) {
+        Some(end) if now < end => format!(
+            "; it is cleared when the driver runs, and no further report counts before {end}"
+        ),
+        Some(_) => "; it is cleared when the driver runs".to_owned(),
+        None => "; stands until an operator uncordons it".to_owned(),
+    };
+    text += &format!(", {} reports", health.unhealthy_reports);
     let spec = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
     text += &match spec {
         Some(_) if fleet.repair(node).is_some() => String::new(),

@@ -1,5 +1,6 @@
 use navarch_fleet::{
-    CommandState, FleetState, LogTime, Node, NodeCommand, RepairAction, RepairStep,
+    CommandState, FleetState, LogTime, Node, NodeCommand, REPAIR_WAIT_LABEL, RepairAction,
+    RepairStep,
 };
 use navarch_proto::api::Finding;
 
@@ -13,8 +14,22 @@ pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     let commands = fleet.commands_of(node.id.as_str());
     let made = commands.iter().filter(|command| command.issued_at >= since);
     let mut findings: Vec<_> = made.filter_map(|command| done(command, now)).collect();
+    findings.extend(waits(fleet, node));
     findings.extend(next(fleet, node).map(|text| finding("next repair", text)));
     findings
+}
+
+/// Explains a repair that waits because the agent cannot see whether the GPUs are in use.
+fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
+    let action = fleet.open_commands_of(node.id.as_str()).find_map(|command| command.repair())?;
+    let text = format!(
+        "{} waits until the drain's deadline, because it is unknown whether the GPUs are in use: {}. To finish sooner, check for \
+         jobs and repair the machine by hand, or let the agent list GPU processes. `navarch uncordon {}` cancels the repair",
+        action.name(),
+        node.label(REPAIR_WAIT_LABEL)?,
+        node.id
+    );
+    Some(finding("repair", text))
 }
 
 fn done(command: &NodeCommand, now: LogTime) -> Option<Finding> {

@@ -1,0 +1,63 @@
+//! Metrics and processes of one GPU. With MIG, NVML provides no utilization, and it provides memory and processes only to privileged
+//! callers (nvml.h, the notes on `nvmlDeviceGetUtilizationRates`, `nvmlDeviceGetMemoryInfo` and
+//! `nvmlDeviceGetComputeRunningProcesses_v3`).
+
+use navarch_proto::api::GpuMetrics;
+use nvml_wrapper::{Nvml, enum_wrappers::device::TemperatureSensor, error::NvmlError};
+
+/// Reads the metrics of a GPU. A reading that fails is unknown; an error means that the GPU does not respond.
+pub(super) fn sample(nvml: &Nvml, index: u32) -> Result<GpuMetrics, NvmlError> {
+    let device = nvml.device_by_index(index)?;
+    // The temperature shows whether the GPU responds, unless this board or this user cannot have it.
+    let temperature = match device.temperature(TemperatureSensor::Gpu) {
+        Err(error) if !is_unavailable(&error) => return Err(error),
+        reading => reading.ok(),
+    };
+    let watts = unless_lost(device.power_usage())?.map(|milliwatts| milliwatts / 1_000);
+    let rates = unless_lost(device.utilization_rates())?;
+    let memory = unless_lost(device.memory_info())?;
+    let whole = |number: u32| i32::try_from(number).unwrap_or(i32::MAX);
+    let unknown = GpuMetrics::UNKNOWN;
+    Ok(GpuMetrics {
+        gpu_index: whole(index),
+        temperature: temperature.map_or(unknown.temperature, whole),
+        power_usage: watts.map_or(unknown.power_usage, whole),
+        utilization_percent: rates.map_or(unknown.utilization_percent, |rates| rates.gpu.into()),
+        memory_used: memory.map_or(unknown.memory_used, |memory| bytes(memory.used)),
+    })
+}
+
+/// Counts the processes that use a GPU.
+pub(super) fn processes(nvml: &Nvml, index: u32) -> Result<u32, NvmlError> {
+    let counted = nvml.device_by_index(index).and_then(|device| {
+        let compute = device.running_compute_processes_count()?;
+        Ok(compute.saturating_add(device.running_graphics_processes_count()?))
+    });
+    match counted {
+        // Such a GPU runs no work that a repair could wait for.
+        Err(NvmlError::GpuLost | NvmlError::ResetRequired) => Ok(0),
+        counted => counted,
+    }
+}
+
+pub(super) fn bytes(count: u64) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
+}
+
+fn is_unavailable(error: &NvmlError) -> bool {
+    matches!(
+        error,
+        NvmlError::NotSupported
+            | NvmlError::NoPermission
+            | NvmlError::NoData
+            | NvmlError::FunctionNotFound
+            | NvmlError::FailedToLoadSymbol(_)
+    )
+}
+
+fn unless_lost<T>(reading: Result<T, NvmlError>) -> Result<Option<T>, NvmlError> {
+    match reading {
+        Err(NvmlError::GpuLost) => Err(NvmlError::GpuLost),
+        reading => Ok(reading.ok()),
+    }
+}

@@ -1,0 +1,77 @@
+use std::sync::Arc;
+
+use navarch_proto::{
+    api::{GpuInfo, GpuMetrics, NodeMetrics, RegisterNodeRequest},
+    fleet::{
+        Autoscaling, PoolSpec, Reactive, RegisterNode, ScalePool, autoscaling::Strategy,
+        proposal::Kind,
+    },
+};
+use rstest::rstest;
+
+use super::autoscaler::Autoscaler;
+use crate::{
+    controllers::{
+        breaker::digest::Digest,
+        testing::{TestFleet, pool},
+    },
+    scaling::{Autoscalers, removal_order},
+};
+
+const UNKNOWN: f64 = f64::NAN;
+
+/// Returns a reactive pool with a node for each utilization.
+fn fleet(utilizations: &[f64]) -> TestFleet {
+    let strategy = Some(Strategy::Reactive(Reactive { scale_up_at: 80.0, scale_down_at: 20.0 }));
+    let autoscaling = Some(Autoscaling { strategy });
+    let world = TestFleet::new(vec![PoolSpec { autoscaling, ..pool("a", 1, 9) }]);
+    let target = u32::try_from(utilizations.len()).unwrap();
+    world.accept(Kind::ScalePool(ScalePool { pool: "a".to_owned(), target, ..Default::default() }));
+    for (number, utilization) in utilizations.iter().enumerate() {
+        world.bought(&format!("i{number}"), "a");
+        let request = Some(RegisterNodeRequest {
+            node_id: format!("m-i{number}"),
+            provider: "cloud".to_owned(),
+            gpus: vec![GpuInfo::default()],
+            ..RegisterNodeRequest::default()
+        });
+        world.accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
+        world.beat(&format!("m-i{number}"), *utilization);
+    }
+    world
+}
+
+#[rstest]
+#[case::all_unknown(&[UNKNOWN; 3], 3)]
+#[case::unknown_nodes_may_be_busy(&[UNKNOWN, UNKNOWN, 5.0], 3)]
+#[case::idle_even_if_they_are(&[UNKNOWN, 0.0, 0.0, 0.0, 0.0, 0.0], 5)]
+#[case::known_nodes_are_busy(&[UNKNOWN, 90.0], 3)]
+#[case::unknown_is_no_reason_to_grow(&[UNKNOWN, UNKNOWN, UNKNOWN, 50.0], 4)]
+#[tokio::test(flavor = "current_thread")]
+async fn pool_shrinks_only_if_unknown_nodes_cannot_change_the_decision(
+    #[case] utilizations: &[f64],
+    #[case] target: u32,
+) {
+    let world = fleet(utilizations);
+    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    let fleet = world.fleet();
+    let pool = fleet.pool("a").unwrap();
+    assert_eq!(pool.target, target, "{}", pool.reason);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_with_one_unknown_gpu_is_removed_last() {
+    let world = fleet(&[0.0, 100.0, 40.0]);
+    let mut digest = Digest::new(Arc::clone(&world.liveness));
+    world.reconcile(&mut digest);
+    world.advance(1).await;
+    let gpu_metrics = vec![GpuMetrics::default(), GpuMetrics::UNKNOWN];
+    let metrics = NodeMetrics { gpu_metrics, ..NodeMetrics::default() };
+    world.liveness.beat(world.node("m-i0").number, world.now_ms(), Some(&metrics), 10_000);
+    world.reconcile(&mut digest);
+    let fleet = world.fleet();
+    let order =
+        removal_order(&fleet, ("a", 0), |node| world.liveness.last_seen(&fleet, node.number));
+    let order: Vec<_> = order.iter().map(|instance| instance.id.as_str()).collect();
+    assert_eq!(order, ["i2", "i1", "i0"]);
+}

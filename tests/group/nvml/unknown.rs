@@ -1,0 +1,115 @@
+//! A driver that does not start, and readings that the driver does not provide.
+
+use navarch::client::rpc::GetNodeMetrics;
+
+use super::*;
+
+const FREQUENT_CHECKS: &[&str] = &["health_check_interval: 1s"];
+/// `NVML_ERROR_DRIVER_NOT_LOADED`.
+const NOT_LOADED: &str = "init 0 9\n";
+/// `NVML_ERROR_LIB_RM_VERSION_MISMATCH`.
+const MISMATCH: &str = "init 0 18\n";
+
+/// Sets the state of the GPUs before the agent starts, and returns the agent's folder.
+fn prepare(group: &Group, state: &str) -> PathBuf {
+    let folder = group.directory().join("nvml");
+    fs::create_dir_all(folder.join("proc")).unwrap();
+    fs::write(folder.join("gpus"), state).unwrap();
+    folder
+}
+
+/// Waits until the output of a command contains every part.
+async fn until_printed(turn: &Turn, group: &Group, command: &str, parts: &[&str]) {
+    let printed = until(&turn.host, command, LIMIT, || async {
+        let output = said(&group.addresses().join(","), command).await;
+        if parts.iter().all(|part| output.contains(part)) { Ok(()) } else { Err(output) }
+    });
+    printed.await.unwrap();
+}
+
+async fn until_healthy(turn: &Turn, client: &Client, id: &str, gpus: usize) {
+    let healthy = until(&turn.host, "a healthy node", LIMIT, || async {
+        let node = node(client, id).await?;
+        let state = (node.status(), node.health_status(), node.gpus.len());
+        let wanted = (api::NodeStatus::Active, api::HealthStatus::Healthy, gpus);
+        if state == wanted { Ok(()) } else { Err(format!("{state:?}: {}", node.reason)) }
+    });
+    healthy.await.unwrap();
+}
+
+#[tokio::test]
+async fn machine_takes_no_work_until_its_late_driver_runs_and_is_not_replaced() {
+    let turn = Turn::take().await;
+    let health = ", health: {auto_replace: true, preflight: check-gpus}";
+    let (group, client, program, id) = one_machine_with(&turn, FREQUENT_CHECKS, health).await;
+    let proc_dir = prepare(&group, NOT_LOADED).join("proc");
+    fs::write(proc_dir.join("uptime"), "42.00 80.00\n").unwrap();
+    let more = ["--provider", "cloud", "--proc-dir", proc_dir.to_str().unwrap()];
+    let (gpus, mut agent) = agent(&group, &program, (&id, &more));
+    let explain = format!("explain node {id}");
+    let booting = ["cordoned", "degraded by gpu-driver", "0 of 3", "driver is not loaded"];
+    until_printed(&turn, &group, &explain, &booting).await;
+    fs::write(&gpus, "").unwrap();
+    until_healthy(&turn, &client, &id, 3).await;
+
+    // Much later the driver's packages are upgraded, and the agent restarts.
+    agent.kill().await.unwrap();
+    fs::write(proc_dir.join("uptime"), "90000.00 80.00\n").unwrap();
+    fs::write(&gpus, MISMATCH).unwrap();
+    agent.start().unwrap();
+    until_printed(&turn, &group, &explain, &["unhealthy by gpu-driver", "version mismatch"]).await;
+    for command in [format!("get {id}"), "status".to_owned()] {
+        until_printed(&turn, &group, &command, &["version mismatch"]).await;
+    }
+    fs::write(&gpus, "").unwrap();
+    until_healthy(&turn, &client, &id, 3).await;
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
+}
+
+#[tokio::test]
+async fn machine_without_gpus_is_healthy_with_a_library_that_does_not_start() {
+    let turn = Turn::take().await;
+    let options = group();
+    let program = options.program.clone();
+    let group = Group::start(&turn.host, options).await.unwrap();
+    prepare(&group, NOT_LOADED);
+    let _agent = agent(&group, &program, (NODE, &[]));
+    until_healthy(&turn, &group.client().unwrap(), NODE, 0).await;
+    let check = format!("command send {NODE} run-diagnostic name=check-gpus --wait");
+    until_printed(&turn, &group, &check, &["no GPUs are expected"]).await;
+}
+
+#[tokio::test]
+async fn hidden_readings_stay_unknown_and_a_reset_waits_for_the_process_list() {
+    let turn = Turn::take().await;
+    let (group, client, program, id) = one_machine(&turn).await;
+    let folder = prepare(&group, "hidden 0\n");
+    let allowed = format!("reset-gpu={}", repair_socket(&folder, &folder.join("gpus")).display());
+    let more = ["--provider", "cloud", "--diagnostic", allowed.as_str()];
+    let (gpus, _agent) = agent(&group, &program, (&id, &more));
+    until_healthy(&turn, &client, &id, 3).await;
+    let metrics = until(&turn.host, "metrics", LIMIT, || async {
+        let request = api::GetNodeMetricsRequest { node_id: id.clone() };
+        let answer = client.call::<GetNodeMetrics>(request, &CallOptions::default()).await;
+        answer.map_err(|error| error.to_string())?.message.metrics.ok_or_else(|| "none".to_owned())
+    });
+    let metrics = metrics.await.unwrap().gpu_metrics;
+    let known = |gpu: &api::GpuMetrics| {
+        (gpu.known_utilization(), gpu.known_temperature(), gpu.known_power_usage())
+    };
+    assert_eq!(known(&metrics[0]), (None, None, None));
+    assert_eq!(known(&metrics[1]), (Some(0.0), Some(40), Some(90)));
+    assert_eq!(metrics[1].known_memory_used(), None);
+    until_printed(&turn, &group, &format!("get {id}"), &["(memory unknown)"]).await;
+
+    fs::write(&gpus, "hidden 0\nxid 2 95\n").unwrap();
+    let why = ["reset-gpu waits", "list the processes of GPU 0", "permission"];
+    until_printed(&turn, &group, &format!("explain node {id}"), &why).await;
+    let trace = folder.join("gpus.reset");
+    assert!(!trace.exists(), "a job may be running");
+
+    fs::write(&gpus, "xid 2 95\n").unwrap();
+    until_printed(&turn, &group, "gpu history GPU-test-2", &["repaired"]).await;
+    assert!(trace.exists());
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
+}
