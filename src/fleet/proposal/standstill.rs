@@ -29,6 +29,7 @@ enum Wants {
     Neither,
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 fn wants(kind: &Kind) -> Wants {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => Wants::Neither,
