@@ -1,4 +1,8 @@
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use navarch_fleet::{FleetState, Instance, InstanceId, InstanceState, ProviderName};
@@ -7,8 +11,6 @@ use crate::{
     controllers::{
         Providers,
         notify::keyed_calls::{BusyKeys, KeyedCalls},
-        periods::BUSY_PERIOD,
-        retries::Retries,
     },
     leader::LeaderSession,
     provider::{MachineState, ProviderError},
@@ -38,14 +40,15 @@ type Reading = (InstanceId, Result<Option<MachineState>, String>);
 pub(super) struct BootWatch {
     providers: Arc<Providers>,
     calls: KeyedCalls<ProviderName, Vec<Reading>>,
-    polls: Retries<ProviderName>,
+    /// When each provider was last polled, in milliseconds of `LogTime`.
+    polled_ms: BTreeMap<ProviderName, u64>,
     boots: BTreeMap<InstanceId, Boot>,
 }
 
 impl BootWatch {
     pub(super) fn new(providers: Arc<Providers>) -> Self {
-        let (calls, polls) = (KeyedCalls::new(BusyKeys::default()), Retries::new());
-        Self { providers, calls, polls, boots: BTreeMap::new() }
+        let calls = KeyedCalls::new(BusyKeys::default());
+        Self { providers, calls, polled_ms: BTreeMap::new(), boots: BTreeMap::new() }
     }
 
     pub(super) fn boot(&self, instance: &Instance) -> Boot {
@@ -54,39 +57,40 @@ impl BootWatch {
         recorded.or_else(polled).unwrap_or(Boot::Unknown(String::new()))
     }
 
-    /// When [`poll`](Self::poll) has to run next; none: no machine is booting.
-    pub(super) fn period(&self, fleet: &FleetState) -> Option<Duration> {
+    /// When [`poll`](Self::poll) has to run next, in milliseconds of `LogTime`; none: no machine is booting.
+    pub(super) fn next_poll_ms(&self, fleet: &FleetState) -> Option<u64> {
         if self.calls.count() > 0 {
-            return Some(BUSY_PERIOD);
+            return Some(0);
         }
-        self.not_running(fleet).next().map(|_| poll_period(fleet))
+        self.not_running(fleet).map(|instance| self.due_ms(fleet, instance)).min()
+    }
+
+    /// A machine that registers within one period costs no call, and a provider is polled once a period.
+    fn due_ms(&self, fleet: &FleetState, instance: &Instance) -> u64 {
+        let polled_ms = self.polled_ms.get(&instance.provider).copied().unwrap_or_default();
+        instance.state_since.as_ms().max(polled_ms).saturating_add(poll_period_ms(fleet))
     }
 
     pub(super) async fn poll(&mut self, leader: &LeaderSession) {
-        let (fleet, clock) = (leader.view().fleet, leader.store().clock());
-        let (period, now) = (poll_period(&fleet), clock.now());
-        let mut due: BTreeMap<ProviderName, Vec<Arc<Instance>>> = BTreeMap::new();
-        for instance in self.not_running(&fleet) {
-            // A machine that registers within one period costs no call.
-            let age_ms = leader.now_ms().saturating_sub(instance.state_since.as_ms());
-            if Duration::from_millis(age_ms) >= period && self.polls.is_due(&instance.provider, now)
-            {
-                due.entry(instance.provider.clone()).or_default().push(Arc::clone(instance));
-            }
-        }
-        for (name, instances) in due {
-            let call =
-                read(Arc::clone(&self.providers), Arc::clone(&fleet), name.clone(), instances);
+        let (fleet, clock, now_ms) = (leader.view().fleet, leader.store().clock(), leader.now_ms());
+        let due = self.not_running(&fleet).filter(|one| self.due_ms(&fleet, one) <= now_ms);
+        let due: BTreeSet<ProviderName> = due.map(|one| one.provider.clone()).collect();
+        for name in due {
+            let instances = self.not_running(&fleet).filter(|one| one.provider == name);
+            let (providers, instances) =
+                (Arc::clone(&self.providers), instances.cloned().collect());
+            let call = read(providers, Arc::clone(&fleet), name.clone(), instances);
             if self.calls.begin(name.clone(), call) {
-                self.polls.rest(name, now + period);
+                self.polled_ms.insert(name, now_ms);
             }
         }
-        while let Some((_, readings)) = self.calls.next(clock, now + PASS_WAIT).await {
+        let until = clock.now() + PASS_WAIT;
+        while let Some((_, readings)) = self.calls.next(clock, until).await {
             for reading in readings {
                 self.note(reading, leader.now_ms());
             }
         }
-        self.polls.retain(|name| fleet.provider_spec(name.as_str()).is_some());
+        self.polled_ms.retain(|name, _| fleet.provider_spec(name.as_str()).is_some());
         self.boots.retain(|id, _| {
             let instance = fleet.instance(id.as_str());
             instance.is_some_and(|one| one.state == InstanceState::PendingRegistration)
@@ -115,10 +119,9 @@ impl BootWatch {
 }
 
 /// The registration timeout starts late by up to this period, so it is at most a tenth of that timeout.
-fn poll_period(fleet: &FleetState) -> Duration {
+fn poll_period_ms(fleet: &FleetState) -> u64 {
     let settings = fleet.settings();
-    let period_ms = settings.stale_check_interval_ms.min(settings.registration_timeout_ms / 10);
-    Duration::from_millis(period_ms).max(BUSY_PERIOD)
+    settings.stale_check_interval_ms.min(settings.registration_timeout_ms / 10).max(1_000)
 }
 
 async fn read(

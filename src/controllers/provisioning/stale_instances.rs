@@ -156,11 +156,10 @@ impl Controller for StaleInstances {
         // The configured interval is the longest; a deadline that comes before it is met on time.
         let interval_ms = fleet.settings().stale_check_interval_ms;
         let pending = fleet.instances_in_state(InstanceState::PendingRegistration);
-        let next = pending.filter_map(|instance| self.deadline_ms(fleet, instance)).min();
+        let deadlines = pending.filter_map(|instance| self.deadline_ms(fleet, instance));
+        let next = deadlines.chain(self.boot_watch.next_poll_ms(fleet)).min();
         let left_ms = next.map_or(u64::MAX, |at| at.saturating_sub(now_ms));
-        let period =
-            Duration::from_millis(left_ms.clamp(SHORTEST_PERIOD_MS.min(interval_ms), interval_ms));
-        self.boot_watch.period(fleet).map_or(period, |poll| poll.min(period))
+        Duration::from_millis(left_ms.clamp(SHORTEST_PERIOD_MS.min(interval_ms), interval_ms))
     }
 
     fn wakes_on(&self) -> &'static [&'static str] {

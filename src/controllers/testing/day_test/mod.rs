@@ -220,7 +220,8 @@ impl Deadlines {
         let booted = self.since_start(scene, "instance-booted", is_dumb);
         assert!(booted.len() >= failed.len(), "{booted:?}");
         for ((bought, booted), failed) in bought.iter().zip(&booted).zip(&failed) {
-            assert_second("the first poll", Some(*booted), bought + MINUTE * 1_000);
+            // The provider is polled once a minute, and the machine boots for two seconds.
+            assert!(booted - bought <= (MINUTE + 3) * 1_000, "bought {bought}, booted {booted}");
             assert_second("registration", Some(*failed), booted + 10 * MINUTE * 1_000);
         }
         for (tries, (failed, bought)) in failed.iter().zip(&bought[1..]).enumerate() {
