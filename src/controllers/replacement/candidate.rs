@@ -6,8 +6,13 @@ use navarch_proto::fleet::{
     FailInstance, FailureKind, PoolSpec, TerminateInstance, proposal::Kind,
 };
 
-use crate::controllers::{
-    notify::drain_backoff::DrainBackoff, replacement::repairs, scheduling::lost_nodes::Protection,
+use crate::{
+    agent::driver_report::DRIVER_GRACE,
+    controllers::{
+        notify::drain_backoff::DrainBackoff, replacement::repairs,
+        scheduling::lost_nodes::Protection,
+    },
+    provider::timestamp::millis,
 };
 
 /// A node with an unhealthy event verdict is replaced after this long, however few reports it sends: 10 min.
@@ -109,7 +114,9 @@ fn is_unhealthy(
     now_ms: u64,
 ) -> bool {
     let health = &node.health;
-    let often = health.unhealthy_reports >= spec.unhealthy_after.max(1);
+    let driver_may_start = health.is_only_gpu_driver()
+        && health.latched_at.is_some_and(|at| now_ms < at.plus_ms(millis(DRIVER_GRACE)).as_ms());
+    let often = health.unhealthy_reports >= spec.unhealthy_after.max(1) && !driver_may_start;
     let since = health.unhealthy_event_at;
     let long = since.is_some_and(|at| at.plus_ms(EVENT_PATIENCE_MS).as_ms() <= now_ms);
     let is_known =

@@ -8,9 +8,10 @@ use navarch_proto::{
 };
 
 use crate::{
+    agent::driver_report::DRIVER_GRACE,
     controllers::{Providers, periods::IDLE_PERIOD},
     leader::{Controller, LeaderSession, Report},
-    provider::{Conclusion, HostFault, ProviderError, Restart, observes},
+    provider::{Conclusion, HostFault, ProviderError, Restart, observes, timestamp::millis},
 };
 
 /// How long a report is sent again that the provider neither accepts nor refuses: 30 min.
@@ -103,11 +104,16 @@ fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
 }
 
 /// Ends the repair of a machine that has booted again.
-fn after_boot(node: &Node, command: &NodeCommand) -> Option<Kind> {
+fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
     if node.is_lost() || command.parameters.get("boot_id") == Some(&node.boot_id()) {
         return None;
     }
     let before = command.parameters.get("gpus").and_then(|gpus| gpus.parse().ok()).unwrap_or(0);
+    // The agent may start before the driver, and registers again once that runs.
+    let grace_ends = node.registered_at.plus_ms(millis(DRIVER_GRACE));
+    if node.gpu_count == 0 && before > 0 && now_ms < grace_ends.as_ms() {
+        return None;
+    }
     Some(match node.gpu_count {
         now if now < before => finish(
             command,
@@ -152,7 +158,7 @@ impl Controller for HostRepairs {
         for (node, command) in repairs {
             let step = match command.state {
                 CommandState::Queued => self.report(leader, (node, command), &mut report).await,
-                _ => after_boot(node, command),
+                _ => after_boot(node, command, leader.now_ms()),
             };
             if leader.carry_out(step, &mut report).await.is_break() {
                 break;

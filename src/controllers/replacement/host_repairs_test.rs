@@ -100,3 +100,24 @@ async fn a_quarantined_gpu_that_is_sold_again_goes_to_repair() {
     assert!(node.health.reason.contains("GPU-1 was given back as faulty"));
     assert_eq!(world.fleet().repair(&node).unwrap().action, RepairAction::RepairHost);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_host_repair_waits_for_a_driver_that_starts_late() {
+    use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
+
+    let world = reserved().await;
+    break_gpu(&world);
+    reports(&world);
+    let metadata = Some(NodeMetadata { boot_id: "b2".to_owned(), ..NodeMetadata::default() });
+    let request =
+        Some(RegisterNodeRequest { node_id: NODE.to_owned(), metadata, ..Default::default() });
+    world.accept(Kind::RegisterNode(navarch_proto::fleet::RegisterNode {
+        request,
+        ..Default::default()
+    }));
+    for (seconds, open) in [(599, 1), (1, 0)] {
+        world.advance(seconds).await;
+        reports(&world);
+        assert_eq!(world.fleet().open_commands_of(NODE).count(), open);
+    }
+}

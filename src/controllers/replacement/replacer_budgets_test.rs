@@ -111,3 +111,22 @@ async fn a_drain_of_an_operator_begins_no_replacement() {
     assert_eq!(planned(&world), [""; 0]);
     assert_eq!(held(&world, "a"), "an operator paused the pool");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_failed_driver_gets_its_grace_period_with_unhealthy_after_1() {
+    let world = TestFleet::new(vec![PoolSpec { unhealthy_after: 1, ..pool("a", 1, 2) }]);
+    world.running("a1", "a");
+    world.accept(Kind::RecordVerdict(navarch_proto::fleet::RecordVerdict {
+        node_id: "m-a1".to_owned(),
+        verdict: UNHEALTHY.into(),
+        checks: UNHEALTHY.into(),
+        rule: navarch_fleet::GPU_DRIVER_CHECK.to_owned(),
+        policy_revision: world.fleet().policy_revision(),
+        node_incarnation: 1,
+        ..Default::default()
+    }));
+    world.advance(599).await;
+    assert_eq!(planned(&world), [""; 0]);
+    world.advance(1).await;
+    assert_eq!(planned(&world), ["order for a1"]);
+}
