@@ -53,7 +53,7 @@ impl Orphans {
                 }
             };
             let is_certain = fleet.level() > 0 && (ended.is_some() || *lasting);
-            if self.beats(&fleet, instance, leader.now_ms()) {
+            if self.sends_heartbeats(&fleet, instance, leader.now_ms()) {
                 continue;
             }
             if !is_certain && breaker_check.is_stopped(instance) {
@@ -70,7 +70,7 @@ impl Orphans {
         let _ = leader.carry_out(steps, report).await;
     }
 
-    fn beats(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
+    fn sends_heartbeats(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
         let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return false };
         let told_ms = self.liveness.of(node.number).told_interval_ms;
         let timeout_ms = liveness::timeout_ms(fleet.settings(), told_ms);

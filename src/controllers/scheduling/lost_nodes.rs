@@ -6,7 +6,7 @@ use navarch_fleet::{FleetState, Liveness, Node, PoolName};
 use navarch_scheduler::SchedulerNode;
 
 use super::{
-    occupation::told,
+    occupation::describe_work,
     schedulers::{SchedulerAnswer, SchedulerView, Schedulers},
 };
 use crate::controllers::notify::alert_rules::{AlertSource, Condition};
@@ -112,13 +112,13 @@ impl SchedulerView {
         };
         let is_cordoned = seen.cordoned_by_us.is_some() || seen.cordoned_by_others.is_some();
         match (seen.is_responding, seen.work.is_empty()) {
-            (true, false) => Some(Protection::Busy { scheduler, work: told(&seen.work) }),
+            (true, false) => Some(Protection::Busy { scheduler, work: describe_work(&seen.work) }),
             (true, true) => (!is_cordoned && is_acted_on(fleet, node))
                 .then_some(Protection::NotCordoned { scheduler }),
             (false, false) => {
                 let since_ms = self.unresponsive_since_ms.get(id).copied().unwrap_or(self.at_ms);
                 (self.at_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS))
-                    .then(|| Protection::WorkEnding { scheduler, work: told(&seen.work) })
+                    .then(|| Protection::WorkEnding { scheduler, work: describe_work(&seen.work) })
             }
             (false, true) => None,
         }
@@ -165,7 +165,7 @@ impl Schedulers {
             seen.is_responding && known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
         };
         let mut busy = view.strangers.iter().filter_map(|place| view.snapshot.nodes.get(*place));
-        let work = told(&busy.find(is_it)?.work);
+        let work = describe_work(&busy.find(is_it)?.work);
         Some(Protection::Busy { scheduler: view.name, work }.to_string())
     }
 }

@@ -2,7 +2,7 @@ use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulingState};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{Eviction, SchedulerNode};
 
-use super::{lost_nodes::is_acted_on, occupation::told};
+use super::{lost_nodes::is_acted_on, occupation::describe_work};
 use crate::controllers::notify::drainer::{accept, finish};
 
 /// So long after its deadline a drain waits for work that was told to end, in milliseconds.
@@ -45,7 +45,7 @@ pub(super) fn plan(
     };
     let drain = under_way(node);
     let waits_for = match drain.is_some() || node.is_lost() {
-        true => told(&seen.work),
+        true => describe_work(&seen.work),
         false => String::new(),
     };
     let word = SchedulerNodeRecord {
@@ -96,7 +96,10 @@ fn drained(
     let step = if seen.work.is_empty() {
         Some(finish(node, "no work is left on it"))
     } else if passed(ENDING_MS) {
-        Some(finish(node, &format!("the drain's deadline passed; left: {}", told(&seen.work))))
+        Some(finish(
+            node,
+            &format!("the drain's deadline passed; left: {}", describe_work(&seen.work)),
+        ))
     } else {
         (!drain.accepted).then(|| accept(node))
     };

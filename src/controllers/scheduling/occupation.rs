@@ -59,7 +59,7 @@ impl SchedulerView {
 }
 
 /// Work in words: `job 17 (ann, train.sh), job 18 and 2 more`.
-pub(super) fn told(work: &[Work]) -> String {
+pub(super) fn describe_work(work: &[Work]) -> String {
     let named: Vec<String> = work.iter().take(NAMED).map(ToString::to_string).collect();
     match work.len().saturating_sub(NAMED) {
         0 => named.join(", "),
