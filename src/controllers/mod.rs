@@ -49,9 +49,11 @@ pub(crate) use self::{
 };
 use self::{
     bootstrap::{bootstrapper::Bootstrapper, set_ups::SetUps},
-    breaker::missing_instances::MissingInstances,
+    breaker::{
+        breaker_controller::Breaker, lost_nodes::LostNodes, missing_instances::MissingInstances,
+    },
     notify::keyed_calls::BusyKeys,
-    provisioning::unresolved_orders::UnresolvedOrders,
+    provisioning::{stale_instances::StaleInstances, unresolved_orders::UnresolvedOrders},
     scheduling::{scheduler_nodes, schedulers::Schedulers},
 };
 pub use self::{
@@ -107,21 +109,12 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         ),
         Box::new(cleanup::terminator::Terminator::new(Arc::clone(providers))),
         Box::new(
-            provisioning::stale_instances::StaleInstances::new(
-                Arc::clone(liveness),
-                Arc::clone(providers),
-            )
-            .aware_of(set_ups)
-            .asking(schedulers.clone()),
+            StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
+                .aware_of(set_ups)
+                .asking(schedulers.clone()),
         ),
-        Box::new(breaker::breaker_controller::Breaker::new(
-            Arc::clone(liveness),
-            missing_instances.clone(),
-        )),
-        Box::new(breaker::lost_nodes::LostNodes::new(
-            Arc::clone(liveness),
-            missing_instances.clone(),
-        )),
+        Box::new(Breaker::new(Arc::clone(liveness), missing_instances.clone())),
+        Box::new(LostNodes::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(
             replacement::replacer::Replacer::new(Arc::clone(providers), Arc::clone(liveness))
                 .aware_of(missing_instances.clone())
