@@ -188,6 +188,31 @@ class Story:
         self.finish(job)
         self.wait("an empty pool and an empty cluster", self.only)
 
+    def job_outlives_its_agent(self) -> None:
+        """Begins and ends with an empty pool. Three machines, because a fleet of two waits longer for a silent node."""
+        group, job = self.group, "unattended"
+        group.scale(3, "1h")
+        self.scheduler.submit(job)
+        self.wait("a job, and three nodes", lambda: job in self.unfinished() and len(group.nodes("active")) == 3)
+        machine = self.placed[job]
+        self.machines.agents[machine].kill()
+        # The heartbeat timeout alone would take most of one wait.
+        time.sleep(60)
+        self.wait("the alert", lambda: "reports it as alive" in group.run("events", "--kind", "alert-firing", "--since", "0"))
+        self.wait("the cordon in the scheduler", lambda: self.scheduler.drains()[machine])
+        group.kill_leader()
+        self.watch()
+
+        def is_restarted() -> bool:
+            return "command-queued" in group.run("events", "--subject", f"node/{machine}", "--since", "0")
+
+        assert not is_restarted(), group.run("explain", "node", machine)
+        self.finish(job)
+        self.wait("the restart of the idle machine", is_restarted)
+        self.say("ok: a machine without its agent was restarted only after its job")
+        group.scale(0, "1h")
+        self.wait("an empty pool and an empty cluster", self.only)
+
     def spare_steps_in(self, pool: dict[str, Any]) -> None:
         """Begins with an empty pool. Machines join cordoned, as docs/spares.md advises."""
         self.machines.cordoned = True

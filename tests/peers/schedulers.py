@@ -43,6 +43,7 @@ def play(name: str, short: bool, programs: Programs) -> None:
         story = Story(name, group, scheduler, jobs, size)
         story.play()
         if not short:
+            story.job_outlives_its_agent()
             story.spare_steps_in(pool)
     except BaseException:
         for log in sorted([*programs.folder.glob("*.log"), *programs.folder.glob("slurm/*.log")]):
@@ -74,7 +75,7 @@ def side_by_side(names: list[str], short: bool) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="SCHEDULER", help=f"{', '.join(MISSING)}; default: all")
-    parser.add_argument("--short", action="store_true", help="12 jobs on 5 machines instead of 40 on 8, and no spare")
+    parser.add_argument("--short", action="store_true", help="12 jobs on 5 machines instead of 40 on 8, no lost agent and no spare")
     parser.add_argument("--play", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if unknown := set(arguments.names) - MISSING.keys():
