@@ -73,6 +73,11 @@ impl ListingHistory {
         self.unexplained.contains_key(machine_id)
     }
 
+    /// Forgets a machine that is being terminated, so that one lagging listing does not reopen its record.
+    pub(super) fn forget(&mut self, machine_id: &str) {
+        self.unexplained.remove(machine_id);
+    }
+
     /// The ids of the records whose machine the last listing lacked.
     pub(in crate::controllers) fn absent(&self) -> impl Iterator<Item = String> {
         self.absent.keys().cloned()

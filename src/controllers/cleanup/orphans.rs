@@ -36,6 +36,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 /// Where a listing raised a suspicion, the next one follows sooner than the configured interval: it must be more
 /// than 60 s younger to count.
 const LOOK_AGAIN: Duration = Duration::from_secs(65);
+/// How many of the orphans that are kept `navarch status` names.
+const MOST_NAMED: usize = 3;
 
 type Listed = (String, Result<Vec<Machine>, ProviderError>);
 
@@ -62,8 +64,8 @@ struct Known {
     reported: BTreeSet<String>,
     /// Nodes whose machines are terminated after their drain.
     draining: Vec<NodeId>,
-    /// Which machine of the last listing is not terminated yet, and why.
-    kept: Option<String>,
+    /// Which machines of the last listing are not terminated yet, and why.
+    kept: Vec<String>,
 }
 
 impl Known {
@@ -84,7 +86,7 @@ impl Known {
                 (why, step.map(|step| *step))
             }
         };
-        self.kept = Some(format!("orphaned machine {} is not terminated yet: {why}", machine.id));
+        self.kept.push(format!("orphaned machine {} is not terminated yet: {why}", machine.id));
         step
     }
 }
@@ -118,6 +120,15 @@ impl Orphans {
         Self { schedulers, ..self }
     }
 
+    fn describe_kept(&self) -> String {
+        let mut kept = self.known.values().flat_map(|known| &known.kept);
+        let named: Vec<&str> = kept.by_ref().take(MOST_NAMED).map(String::as_str).collect();
+        match kept.count() {
+            0 => named.join("; "),
+            more => format!("{}; and {more} more", named.join("; ")),
+        }
+    }
+
     /// Begins the listings that are due.
     fn begin(&mut self, fleet: &FleetState, now: Instant, report: &mut Report) {
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.providers);
@@ -128,7 +139,7 @@ impl Orphans {
             if !known.is_due(fleet, now) || self.asking.contains(&spec.name) {
                 continue;
             }
-            (known.draining, known.kept) = (Vec::new(), None);
+            (known.draining, known.kept) = (Vec::new(), Vec::new());
             match self.providers.list(fleet, &spec.name) {
                 Ok(listing) => {
                     let name = spec.name.clone();
@@ -238,7 +249,10 @@ impl Orphans {
         for (id, machine) in late {
             let Some(instance) = fleet.instance(&id) else { continue };
             match disposal.obstacle(&machine) {
-                None => steps.extend(order_answer::bought(&fleet, instance, machine)),
+                None => {
+                    known.listing_history.forget(&machine.id);
+                    steps.extend(order_answer::bought(&fleet, instance, machine));
+                }
                 Some(_) if is_observed => {}
                 Some(obstacle) => steps.extend(known.wait(&machine, obstacle)),
             }
@@ -255,6 +269,9 @@ impl Orphans {
                 let chance = self.providers.chance();
                 let id = free.unwrap_or_else(|| shortage::new_instance_id(wall_ms, chance));
                 steps.push(record(name, &machine, id, report_only));
+                if !report_only {
+                    known.listing_history.forget(&machine.id);
+                }
             }
         }
         steps
@@ -315,8 +332,7 @@ impl Controller for Orphans {
             self.conclude(leader, listed, &mut report).await;
         }
         if report.summary.is_empty() {
-            report.summary =
-                self.known.values().find_map(|one| one.kept.clone()).unwrap_or_default();
+            report.summary = self.describe_kept();
         }
         report
     }

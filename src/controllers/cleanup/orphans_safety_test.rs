@@ -1,7 +1,7 @@
 //! The orphan sweep terminates no machine that has a record or may run a job.
 
 use navarch_fleet::InstanceState;
-use navarch_proto::fleet::{ApplyFleetSpec, CordonNode, FinishDrain, PausePool};
+use navarch_proto::fleet::{ApplyFleetSpec, CordonNode, FinishDrain, PausePool, RecordTermination};
 
 use super::{
     tests::{MINE, listed, orphans, sweep, terminating},
@@ -100,6 +100,7 @@ async fn a_machine_with_a_node_is_drained_before_it_is_terminated() {
     // `i1` has a closed record, and `i9` has none.
     for instance_id in ["i1", "i9"] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
+        world.raise_level_to(2);
         world.order("i1", "a");
         world.accept(unanswered(&world.instance("i1")));
         world.register("stray", "z1", Some("a"));
@@ -121,6 +122,12 @@ async fn a_machine_with_a_node_is_drained_before_it_is_terminated() {
         }));
         world.reconcile(&mut controller);
         assert_eq!(terminating(&world), ["stray"]);
+        let ended = RecordTermination { instance_id: instance_id.to_owned(), ended_ms: 0 };
+        world.accept(Kind::RecordTermination(ended));
+        assert_eq!(state(&world, "stray"), "terminated", "the node ends with its machine");
+        world.advance(70).await;
+        world.reconcile(&mut controller);
+        assert_eq!(terminating(&world), [""; 0], "one listing may lag");
     }
 }
 

@@ -100,6 +100,27 @@ pub(super) fn join(
     let Some(node) = state.nodes.get(node_id.as_str()).cloned() else {
         return;
     };
+    link(state, context, &node, instance);
+    if after == instance.state {
+        given_up_gpus::refuse(state, context, instance.id.as_str());
+    } else {
+        run(state, context, instance);
+    }
+}
+
+/// Joins the standalone node of an orphaned or late machine to the record under which that is terminated. The node then ends with its
+/// machine, and its silence opens no breaker. Does nothing below level 2.
+pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
+    let instance = state.instances.get(id).filter(|one| one.node_id.is_none()).cloned();
+    let Some(instance) = instance.filter(|_| state.level() >= 2) else { return };
+    let node = instance.provider_ref.as_ref().and_then(|machine| state.nodes.get(machine.as_str()));
+    if let Some(node) = node.filter(|node| node.instance_id.is_none() && !node.is_gone()).cloned() {
+        link(state, context, &node, &instance);
+    }
+}
+
+fn link(state: &mut FleetState, context: &mut Context<'_>, node: &Node, instance: &Instance) {
+    let node_id = &node.id;
     let (id, pool) = (instance.id.clone(), instance.pool.clone());
     let event = Event::new(EventKind::NodeJoined, Subject::Node(node_id.as_str()))
         .change("instance", "", &id)
@@ -113,11 +134,6 @@ pub(super) fn join(
     state.instances.update(instance.id.as_str(), |instance| {
         instance.node_id = Some(node_id.clone());
     });
-    if after == instance.state {
-        given_up_gpus::refuse(state, context, instance.id.as_str());
-    } else {
-        run(state, context, instance);
-    }
 }
 
 /// An instance's agent has registered, on a machine that is known to be the instance's.

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{Accepted, RecordOrphan};
 
-use super::shared;
+use super::{matching, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderRef},
@@ -57,5 +57,6 @@ pub(super) fn apply(
         status_message: stored(&proposal.reason, MAX_REASON_BYTES),
         ..begun
     });
+    matching::join_for_termination(state, context, id.as_str());
     Ok(shared::accepted_instance(state, id.as_str()))
 }

@@ -36,6 +36,8 @@ pub(super) fn apply(
     buy(state, context, &instance, (proposal, provider_ref, after));
     if after == InstanceState::PendingRegistration {
         settle_join(state, context, instance.id.as_str());
+    } else {
+        matching::join_for_termination(state, context, instance.id.as_str());
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }

@@ -166,7 +166,7 @@ fn unjoined(fleet: &FleetState, node: &Node) -> String {
     };
     let sellers: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
     if sellers.is_empty() {
-        return "none: a machine that somebody else rents, which is never given back".to_owned();
+        return "none: it is a standalone node, which matches no instance record".to_owned();
     }
     format!(
         "none, although {} sold a machine of that id: the agent names the provider {:?}; start it with --provider",
