@@ -20,6 +20,9 @@ use super::{
 use crate::outbound::{self, Trust, client_on_socket};
 use crate::outbound::{Reply, exchange};
 
+/// How long the listings of AWS and Google Cloud are taken to lag. The orphan sweep assumes the same.
+pub(super) const LISTING_LAG: Duration = Duration::from_secs(60);
+
 /// The API of a cloud.
 pub(super) struct CloudApi {
     client: Client,

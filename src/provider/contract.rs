@@ -21,6 +21,12 @@ pub trait Provider: Send + Sync {
         true
     }
 
+    /// How long a launched machine may be missing from [`Provider::list`], for a provider that can refuse a repeated request although
+    /// the first one succeeded. After a launch with an unknown result, no refusal is final before this time has passed.
+    fn listing_lag(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// How fast it takes calls, where its documents say so; `max_calls_per_second` of the configuration comes first.
     fn call_rate(&self) -> Option<CallRate> {
         None

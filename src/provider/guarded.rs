@@ -37,6 +37,10 @@ impl Provider for Guarded {
         self.provider.remembers_orders()
     }
 
+    fn listing_lag(&self) -> Duration {
+        self.provider.listing_lag()
+    }
+
     fn call_rate(&self) -> Option<CallRate> {
         self.provider.call_rate()
     }

@@ -1,13 +1,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use navarch_fleet::Instance;
+use navarch_fleet::{Instance, LogTime};
 
 use super::{sent_orders::SentOrders, withdrawal::is_needed};
 use crate::{
     controllers::cloud::rate_limited_provider::RateLimitedProvider,
     leader::LeaderSession,
-    provider::{Conclusion, Machine, Order, ProviderError, labels},
+    provider::{Conclusion, Machine, Order, ProviderError, labels, timestamp::millis},
 };
 
 /// One attempt to send a launch request to its provider.
@@ -15,8 +15,8 @@ pub(super) struct LaunchAttempt {
     pub(super) leader: LeaderSession,
     pub(super) sent: SentOrders,
     pub(super) instance: Arc<Instance>,
-    /// Whether an earlier attempt, of this leader or another one, may have launched a machine.
-    pub(super) is_in_doubt: bool,
+    /// Since when an earlier attempt, of this leader or another one, may have launched a machine; none: none can have.
+    pub(super) in_doubt_since: Option<LogTime>,
 }
 
 /// The result of an attempt.
@@ -55,11 +55,12 @@ impl LaunchAttempt {
         self.leader.crash_point("order", "before");
         let answer = permitted.order(&order, self.leader.session()).await;
         self.leader.crash_point("order", "after");
-        Attempted::Answered(Box::new(match provider.heed(answer) {
-            Err(refusal) if self.is_in_doubt && refusal.conclusion() == Conclusion::Final => {
-                self.verify_refusal(&provider, refusal).await
+        Attempted::Answered(Box::new(match (provider.heed(answer), self.in_doubt_since) {
+            (Err(refusal), Some(since)) if refusal.conclusion() == Conclusion::Final => {
+                let listed_from = since.plus_ms(millis(permitted.listing_lag()));
+                self.verify_refusal(&provider, refusal, listed_from).await
             }
-            answer => answer,
+            (answer, _) => answer,
         }))
     }
 
@@ -72,8 +73,10 @@ impl LaunchAttempt {
         &self,
         provider: &RateLimitedProvider,
         refusal: ProviderError,
+        listed_from: LogTime,
     ) -> Result<Machine, ProviderError> {
         let id = self.instance.id.as_str();
+        let is_conclusive = self.leader.now_ms() >= listed_from.as_ms();
         let listed = provider.heed(provider.acquire().await.list((labels::INSTANCE, id)).await);
         let machines = listed.map_err(|error| {
             ProviderError::Ambiguous(format!(
@@ -81,6 +84,12 @@ impl LaunchAttempt {
             ))
         })?;
         let is_ours = |one: &Machine| one.labels.get(labels::INSTANCE).is_some_and(|it| it == id);
-        machines.into_iter().filter(is_ours).find(|one| one.state.is_live()).ok_or(refusal)
+        match machines.into_iter().filter(is_ours).find(|one| one.state.is_live()) {
+            Some(machine) => Ok(machine),
+            None if is_conclusive => Err(refusal),
+            None => Err(ProviderError::Ambiguous(format!(
+                "{refusal}; an earlier attempt may have launched a machine that is not listed yet"
+            ))),
+        }
     }
 }

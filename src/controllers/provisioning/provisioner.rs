@@ -114,9 +114,9 @@ impl Provisioner {
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 let body = self.providers.complete(instance.id.as_str(), &instance.request_body);
-                let is_in_doubt = self.unresolved_orders.since(&fleet, &instance).is_some();
+                let in_doubt_since = self.unresolved_orders.since(&fleet, &instance);
                 let (leader, sent) = (leader.clone(), self.sent.clone());
-                LaunchAttempt { leader, sent, instance, is_in_doubt }.run(provider, body)
+                LaunchAttempt { leader, sent, instance, in_doubt_since }.run(provider, body)
             });
             let Some((instance, attempted)) = self.calls.next(&clock, until).await else { break };
             match attempted {

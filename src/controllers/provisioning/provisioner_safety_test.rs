@@ -145,3 +145,23 @@ async fn a_refusal_after_an_ambiguous_attempt_is_checked_against_a_listing() {
         }
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn an_empty_listing_confirms_a_refusal_only_after_its_lag() {
+    let world = TestFleet::new(vec![pool("a", 1, 1)]);
+    world.advance(1).await;
+    world.order("i1", "a");
+    world.cloud().set_listing_lag(Duration::from_secs(60));
+    world.cloud().list_from_now(Vec::new());
+    let errors = [ProviderError::Ambiguous, ProviderError::Quota, ProviderError::Quota];
+    world.cloud().answer_orders(errors.map(refused));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    for (seconds, expected) in [(0, "provisioning"), (55, "provisioning"), (5, "failed")] {
+        world.advance(seconds).await;
+        world.reconcile(&mut provisioner);
+        assert_eq!(
+            (launches(&world), world.instance("i1").state.to_string()),
+            (1, expected.to_owned())
+        );
+    }
+}

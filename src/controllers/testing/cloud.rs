@@ -26,6 +26,7 @@ struct Script {
     listing: Option<Vec<Machine>>,
     offerings: Vec<InstanceType>,
     forgets_orders: bool,
+    listing_lag: Duration,
     restarts: bool,
     host_repairs: VecDeque<Result<Restart, ProviderError>>,
     address: Option<String>,
@@ -99,6 +100,10 @@ impl ScriptedCloud {
         self.script.lock().unwrap().forgets_orders = true;
     }
 
+    pub(in crate::controllers) fn set_listing_lag(&self, lag: Duration) {
+        self.script.lock().unwrap().listing_lag = lag;
+    }
+
     /// From now on it restarts machines.
     pub(in crate::controllers) fn offer_restarts(&self) {
         self.script.lock().unwrap().restarts = true;
@@ -123,6 +128,10 @@ pub(in crate::controllers) fn machine(id: &str, state: MachineState) -> Machine 
 impl Provider for ScriptedCloud {
     fn remembers_orders(&self) -> bool {
         !self.script.lock().unwrap().forgets_orders
+    }
+
+    fn listing_lag(&self) -> Duration {
+        self.script.lock().unwrap().listing_lag
     }
 
     async fn order(&self, order: &Order, _: u64) -> Result<Machine, ProviderError> {

@@ -18,7 +18,7 @@ use super::{
 use crate::provider::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, OrderTerms, Provider,
     ProviderError, Restart, Termination,
-    cloud::{CloudOptions, Unseen, is_older, merged},
+    cloud::{CloudOptions, LISTING_LAG, Unseen, is_older, merged},
     labels,
     registry::Environment,
 };
@@ -253,6 +253,10 @@ impl Provider for AwsProvider {
         let machine = instance.into_machine(region, &self.prices);
         self.note_homes(std::slice::from_ref(&machine));
         Ok(Machine { idempotency_key: order.instance_id.clone(), ..machine })
+    }
+
+    fn listing_lag(&self) -> Duration {
+        LISTING_LAG
     }
 
     fn order_rate(&self) -> Option<CallRate> {

@@ -25,7 +25,7 @@ use crate::provider::{
     HostFault, InstanceType, Machine, MachineState, Order, OrderTerms, Provider, ProviderError,
     Restart, Termination,
     call_kind::{Kind, after_acceptance},
-    cloud::{CloudApi, CloudOptions, bearing, is_older, merged},
+    cloud::{CloudApi, CloudOptions, LISTING_LAG, bearing, is_older, merged},
     registry::Environment,
 };
 
@@ -234,6 +234,10 @@ impl Provider for GcpProvider {
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.insert(machine.id.clone(), machine.zone.clone());
         Ok(machine)
+    }
+
+    fn listing_lag(&self) -> Duration {
+        LISTING_LAG
     }
 
     fn zones(&self, instance_type: &str, wanted: &str) -> Vec<String> {
