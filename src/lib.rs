@@ -106,36 +106,271 @@
 //! (`NAVARCH_AUTH_TOKEN`, `NAVARCH_AGENT_TOKEN`), tracing goes to whatever subscriber the program has, and a replica
 //! that cannot trust its disk any more ends the process, as it must.
 
-pub mod agent;
-pub mod api;
-mod backup;
-pub mod cli;
-pub mod client;
-pub mod config;
-pub mod controllers;
-pub mod fake_cloud;
-pub mod health;
-mod join_key;
-pub mod leader;
-pub mod liveness;
-pub mod metrics_source;
-pub mod notify;
-pub mod provider;
-mod redundancy;
-pub mod scaling;
-pub mod server;
-pub mod sim;
-pub mod store;
-pub mod telemetry;
-
-/// The old name of [`store`].
-#[deprecated(since = "0.2.0", note = "renamed to `store`")]
-pub mod ledger {
-    pub use crate::store::*;
-}
-
-use navarch_outbound as outbound;
+// Only the names in this file are a stable API. They are listed one by one, because the crates also
+// export items that only other crates of the workspace use.
+#![allow(deprecated, reason = "released names are re-exported too")]
 
 pub use navarch_fleet as fleet;
 pub use navarch_host as host;
 pub use navarch_proto as proto;
+
+/// The agent that runs on each GPU machine.
+pub mod agent {
+    pub use navarch_agent::{
+        Agent, AgentConfig, AgentError, BadDiagnostic, Diagnostic, NoticeSource, OutboxBounds,
+        client_options, machine_id,
+    };
+
+    /// Access to the GPUs of a machine.
+    pub mod gpu {
+        pub use navarch_agent::gpu::{
+            DriverFault, DriverFaultKind, FakeGpus, GpuError, GpuEvents, GpuNews, GpuReading,
+            GpuSource, NoGpus, NvmlGpus, XidWatch, detect,
+        };
+    }
+
+    /// Heartbeat timing.
+    pub mod heartbeat {
+        pub use navarch_agent::heartbeat::{LONGEST_CALL, after_beat};
+    }
+}
+
+/// The API handlers, metrics and web UI of a replica.
+pub mod api {
+    pub use navarch_api::{
+        Api, ApiParts, CertificateProblems, ControllerReports, Dispatcher, Doors, Forward,
+        OwnNames, RelayedCalls, TokenGate, Tokens, event_stream, probes, probes_behind, program,
+        services, ui,
+    };
+
+    /// The Connect protocol, translated to gRPC.
+    pub mod connect {
+        pub use navarch_connect::{
+            Answer, Bridge, BridgeParts, Gate, Limits, MethodTable, MethodTableError, OpenGate,
+        };
+    }
+
+    /// The public port.
+    pub mod listener {
+        pub use navarch_connect::listener::{
+            ListenError, Listener, ListenerConfig, ListenerCounts, PublicCertificate, TlsError,
+            load_tls,
+        };
+    }
+}
+
+/// The command line.
+pub mod cli {
+    pub use navarch_cli::main;
+}
+
+/// A client that balances calls over the replicas.
+pub mod client {
+    pub use navarch_client::{
+        Answer, Balance, CallError, CallOptions, Client, ClientError, ClientOptions, Failure, Rpc,
+    };
+
+    /// One type for each API method.
+    pub mod rpc {
+        pub use navarch_client::rpc::{
+            AckCommand, AddReplica, AdoptInstance, ApplyFleet, ChangeLevel, CheckProvider,
+            ClearRuleVerdicts, CreateToken, EndAdoption, Explain, ForgetNode, ForgiveGpu,
+            GetCommand, GetCosts, GetFleetStatus, GetGpuHistory, GetInstance, GetLevel, GetNode,
+            GetNodeCommands, GetNodeMetrics, GetPool, Heartbeat, IssueCommand, ListBreakers,
+            ListCommands, ListEvents, ListGivenUpGpus, ListInstanceTypes, ListInstances, ListNodes,
+            ListPools, ListReplicas, ListTokens, OverrideBreaker, PausePool, PollCommands,
+            PromoteReplica, RegisterNode, RemoveReplica, RenewNode, RepairNode, ReportHealth,
+            ReportPoolMetrics, ResetBreaker, ResetNodeSecret, RetryPool, RevokeToken, RotateToken,
+            Rpc, ScalePool, SendHeartbeat, TerminateInstance, TransferLeader, WhoAmI,
+        };
+    }
+}
+
+/// The configuration file.
+pub mod config {
+    pub use navarch_config::{
+        BackupConfig, CertificateFiles, Config, ConfigError, DurationError, InitialReplica,
+        Problem, Problems, ReplicaConfig, Timings, TlsFiles, dev_file, diff, diff_telling,
+        format_millis, load, parse, parse_duration, parse_fleet,
+    };
+}
+
+/// The control loops that run on the leader.
+pub mod controllers {
+    pub use navarch_controllers::{
+        Build, BuildChannels, ControllerParts, Notifiers, Providers, all,
+    };
+}
+
+/// A fake cloud with fault injection.
+pub mod fake_cloud {
+    pub use navarch_fake_cloud::{
+        Controls, Dialect, FakeCloud, FakeCloudError, FakeCloudOptions, Watcher, serve,
+    };
+
+    /// The agents of fake machines.
+    pub mod agents {
+        pub use navarch_fake_cloud::agents::{
+            AgentOptions, Ailment, Ailments, Beats, Loads, NodeFault, NodeFaults, Receipt,
+            Receipts, SimulatedAgents, Stretch,
+        };
+    }
+
+    /// The record of every call to the fake cloud.
+    pub mod audit_log {
+        pub use navarch_fake_cloud::audit_log::{
+            AuditLogClosed, AuditLogEntry, AuditLogFile, AuditLogWriter, Change, Effect, Line,
+            Replay, Slot, Written,
+        };
+    }
+
+    /// Faults that the fake cloud can inject.
+    pub mod faults {
+        pub use navarch_fake_cloud::faults::{
+            Fault, FaultKind, FaultPlan, Faults, Hit, Operation, PlanRefused, STALE_LIMIT,
+        };
+    }
+
+    /// The old name of [`audit_log`].
+    #[deprecated(since = "0.2.0", note = "renamed to `audit_log`")]
+    pub mod ledger {
+        pub use navarch_fake_cloud::ledger::{
+            AuditLogClosed, AuditLogEntry, AuditLogFile, AuditLogWriter, Change, Effect,
+            LedgerClosed, LedgerEntry, LedgerFile, LedgerWriter, Line, Replay, Slot, Written,
+        };
+    }
+}
+
+/// Policies that evaluate health reports.
+pub mod health {
+    pub use navarch_health::{
+        CHECK_NAME, HealthEvaluator, Judge, JudgeError, Past, Policy, PolicyError, RuleFailure,
+        ShadowedRule, Verdict,
+    };
+}
+
+/// Leader sessions, and the trait that controllers implement.
+pub mod leader {
+    pub use navarch_store::leader::{
+        Controller, ControllerSet, Doubt, Leader, LeaderParts, LeaderSession, LeaseUnconfirmed,
+        Report, Reports, Tenure,
+    };
+}
+
+/// The old name of [`store`].
+#[deprecated(since = "0.2.0", note = "renamed to `store`")]
+pub mod ledger {
+    pub use navarch_store::{
+        Adopting, Agreement, Author, Committed, Consensus, FleetMachine, FleetStore,
+        LeadershipState, Ledger, LocalFault, LocalGroup, NextLevel, PacedViews, ProposeError,
+        ReadError, SavedError, SessionClock, Standing, View, read_saved,
+    };
+}
+
+/// The time of the last heartbeat of each node.
+pub mod liveness {
+    pub use navarch_store::liveness::{
+        Beat, DigestLine, Liveness, UTILIZATION_UNKNOWN, interval_hint_ms, timeout_ms,
+    };
+}
+
+/// The metrics that autoscaling uses.
+pub mod metrics_source {
+    pub use navarch_scaling::metrics_source::{
+        AutoscalerPass, Environment, Figure, Figures, Found, Heartbeats, MetricValue, MetricsQuery,
+        MetricsSource, PoolMetricValues, Prometheus, Pushed, Question, Reading, Round, Sources,
+        built_in, in_service,
+    };
+}
+
+/// Notifications for workload systems and observers.
+pub mod notify {
+    pub use navarch_notify::{
+        Channels, DrainStatus, Environment, HealthTransition, InstanceFailure, InstanceObserver,
+        NodeHealthObserver, Noop, Notice, Notifier, NotifyError, Observers, Webhook, WebhookParts,
+        tells_workloads,
+    };
+}
+
+/// Cloud providers.
+pub mod provider {
+    pub use navarch_provider::{
+        BuildOwn, CallRate, Conclusion, CustomProviderFactory, CustomProviders, HostFault,
+        InstanceType, Machine, MachineState, Order, OrderSpec, OwnProviders, Provider,
+        ProviderError, Restart, Termination,
+    };
+
+    /// Instance types and their prices.
+    pub mod catalogue {
+        pub use navarch_provider::catalogue::{
+            ABSTRACT_TYPES, AbstractType, NotOffered, ProviderKind, UnknownKind, abstract_type,
+            abstract_types, provider_type,
+        };
+    }
+
+    /// An in-memory provider.
+    pub mod fake {
+        pub use navarch_provider::fake::{
+            AgentBooter, AgentHandle, CloudFault, CloudOptions, FakeProvider, Filter, MachineHost,
+            NoAgents, Ordered, Page, Refusal, SimulatedCloud, Terminated,
+        };
+    }
+
+    /// A provider that uses the HTTP provider protocol.
+    pub mod http {
+        pub use navarch_provider::http::{
+            DEFAULT_TIMEOUT, HttpOptions, HttpOptionsError, HttpProvider,
+        };
+    }
+
+    /// The labels that Navarch sets on machines.
+    pub mod labels {
+        pub use navarch_provider::labels::{CLUSTER, INSTANCE, POOL, PROVIDER, RESTORED};
+    }
+
+    /// Builds providers from the configuration.
+    pub mod registry {
+        pub use navarch_provider::registry::{BuildContext, BuildError, Environment, build};
+    }
+
+    /// Selects a provider for a launch.
+    pub mod selection {
+        pub use navarch_provider::selection::{Candidate, Strategy, UnknownStrategy, rank};
+    }
+}
+
+/// Autoscaling strategies.
+pub mod scaling {
+    pub use navarch_scaling::{
+        Autoscaler, Autoscalers, Cause, CustomNameError, Decision, Gates, Limits, Needs, Origins,
+        OwnNameError, PoolView, Sample, check_own_name, decide, from_inputs, plan_target,
+        to_inputs,
+    };
+}
+
+/// One replica, and the plugins that it accepts.
+pub mod server {
+    pub use navarch_server::{Host, Options, PluginError, Plugins, Server, ServerError, run};
+}
+
+/// Simulated fleets for testing policies.
+pub mod sim {
+    pub use navarch_sim::{
+        Done, Line, LiveOptions, Mode, PoolSample, Run, Sample, Scenario, Shipped, SimError,
+        Verdict, load, parse, run_fast, run_live, shipped, write_report,
+    };
+}
+
+/// A typed client of the replicated state.
+pub mod store {
+    pub use navarch_store::{
+        Adopting, Agreement, Author, Committed, Consensus, FleetMachine, FleetStore,
+        LeadershipState, Ledger, LocalFault, LocalGroup, NextLevel, PacedViews, ProposeError,
+        ReadError, SavedError, SessionClock, Standing, View, read_saved,
+    };
+}
+
+/// Logging for this process.
+pub mod telemetry {
+    pub use navarch_cli::telemetry::{FilterError, LogFormat, start};
+}

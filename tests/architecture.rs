@@ -1,273 +1,271 @@
-//! The shape of the house, checked: layers, single importers, and the size of files. No exemptions.
-
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+//! Checks the structure of the workspace: dependencies between crates, and the size of files and
+//! crates.
 
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fs,
-    path::{Path, PathBuf},
+    path::Path,
+    process::Command,
 };
 
-/// Longest source file, in lines.
-const MAX_LINES: usize = 400;
+use navarch_testing::workspace_path;
+use serde::Deserialize;
 
-/// Modules of the root crate and their layer; imports point down only, and siblings of one layer do not
-/// import each other.
-const LAYERS: &[(&str, u8)] = &[
-    ("main", 5),
-    ("server", 5),
-    ("cli", 5),
-    ("sim", 5),
-    ("api", 4),
-    ("controllers", 4),
-    ("leader", 4),
-    ("fake_cloud", 4),
-    ("backup", 3),
-    ("store", 3),
-    ("liveness", 3),
-    ("health", 3),
-    ("scaling", 3),
-    ("provider", 3),
-    ("metrics_source", 3),
-    ("notify", 3),
-    ("config", 2),
-    ("outbound", 1),
-    ("join_key", 2),
-    ("redundancy", 2),
-    ("agent", 2),
-    ("client", 2),
-];
+/// The maximum length of a source file, in lines.
+const MAX_FILE_LINES: usize = 400;
+/// The maximum size of a crate under `src`, in lines, including its tests.
+const MAX_CRATE_LINES: usize = 25_000;
 
-/// Imports between siblings that the layers allow, as (from, to).
-const SIBLINGS: &[(&str, &str)] = &[
-    ("controllers", "leader"),
-    ("backup", "store"),
-    ("metrics_source", "liveness"),
-    ("metrics_source", "scaling"),
-    ("agent", "client"),
-    ("cli", "server"),
-    ("cli", "sim"),
-    ("main", "cli"),
-];
-
-/// Readable by every layer.
-const EVERYWHERE: &[&str] = &["telemetry"];
-
-/// A crate, and the only folders that may import it.
-const IMPORTERS: &[(&str, &[&str])] = &[
-    ("openraft", &["cluster/"]),
-    ("sled", &["cluster/"]),
-    ("cel", &["src/health/", "benches/"]),
-    ("nvml_wrapper", &["src/agent/"]),
+/// The crates that each crate may depend on, without the `navarch-` prefix. Every crate above
+/// `fleet` may also use [`BASE`]. `cli`, `chaos` and the `navarch` facade may use any crate.
+const ALLOWED: &[(&str, &[&str])] = &[
+    ("agent", &["client", "outbound", "reports"]),
     (
-        "reqwest",
+        "api",
         &[
-            "src/provider/",
-            "src/metrics_source/",
-            "src/notify/",
-            "src/agent/notices.rs",
-            "src/outbound/",
-            "src/scheduler/",
-            "tests/",
-            "chaos/",
+            "cluster", "config", "connect", "health", "notify", "outbound", "provider", "reports",
+            "scaling", "store",
         ],
     ),
+    ("client", &[]),
+    ("config", &[]),
+    ("connect", &[]),
+    ("controllers", &["config", "notify", "provider", "reports", "scaling", "scheduler", "store"]),
+    ("fake-cloud", &["client", "provider"]),
+    ("health", &["config", "reports"]),
+    ("notify", &["config", "outbound", "scheduler"]),
+    ("provider", &["config", "outbound"]),
+    ("reports", &[]),
+    ("scaling", &["config", "outbound", "store"]),
+    (
+        "server",
+        &[
+            "api",
+            "cluster",
+            "config",
+            "connect",
+            "controllers",
+            "fake-cloud",
+            "health",
+            "notify",
+            "provider",
+            "scaling",
+            "scheduler",
+            "store",
+        ],
+    ),
+    (
+        "sim",
+        &[
+            "client",
+            "cluster",
+            "config",
+            "controllers",
+            "fake-cloud",
+            "health",
+            "notify",
+            "provider",
+            "scaling",
+            "store",
+        ],
+    ),
+    ("store", &["cluster", "config"]),
+];
+const BASE: [&str; 3] = ["fleet", "host", "proto"];
+
+/// The complete dependencies of the crates that may not use all of [`BASE`].
+const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
+    ("cluster", &["host", "proto"]),
+    ("fleet", &["proto"]),
+    ("fuzz", &["host"]),
+    ("host", &[]),
+    ("outbound", &["host"]),
+    ("proto", &[]),
+    ("scheduler", &["host", "outbound"]),
+    ("testing", &["proto"]),
 ];
 
-fn root() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+/// Libraries that only some crates may use, so that their types do not spread.
+const LIBRARY_USERS: &[(&str, &[&str])] = &[
+    ("openraft", &["cluster"]),
+    ("sled", &["cluster"]),
+    ("cel", &["health"]),
+    ("nvml-wrapper", &["agent"]),
+    ("reqwest", &["agent", "notify", "outbound", "provider", "scaling", "scheduler"]),
+];
+
+#[derive(Deserialize)]
+struct Metadata {
+    packages: Vec<Package>,
 }
 
-/// Every Rust file of the workspace, with its path from the root.
-fn sources() -> Vec<(String, String)> {
-    let mut files = Vec::new();
-    for folder in ["src", "proto", "cluster", "chaos", "tests", "benches", "examples"] {
-        collect(&root().join(folder), &mut files);
+#[derive(Deserialize)]
+struct Package {
+    name: String,
+    dependencies: Vec<Dependency>,
+    features: BTreeMap<String, Vec<String>>,
+}
+
+#[derive(Deserialize)]
+struct Dependency {
+    name: String,
+    /// `dev`, `build`, or `None` for a normal dependency.
+    kind: Option<String>,
+    features: Vec<String>,
+}
+
+impl Package {
+    fn short_name(&self) -> &str {
+        self.name.strip_prefix("navarch-").unwrap_or(&self.name)
     }
-    assert!(files.len() > 50, "the walk found {} files only", files.len());
+
+    fn normal_dependencies(&self) -> impl Iterator<Item = &str> {
+        let normal = self.dependencies.iter().filter(|dependency| dependency.kind.is_none());
+        normal.map(|dependency| dependency.name.as_str())
+    }
+}
+
+fn packages() -> Vec<Package> {
+    let output = Command::new(env!("CARGO"))
+        .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
+        .current_dir(workspace_path(""))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let metadata: Metadata = serde_json::from_slice(&output.stdout).unwrap();
+    metadata.packages.into_iter().filter(|package| package.name.starts_with("navarch")).collect()
+}
+
+fn package(short_name: &str) -> Package {
+    packages().into_iter().find(|package| package.short_name() == short_name).unwrap()
+}
+
+/// Returns the path and the text of every file that has one of `extensions`, except those that
+/// were recorded from a release.
+pub(crate) fn files(extensions: &[&str]) -> Vec<(String, String)> {
+    let mut files = Vec::new();
+    collect(&workspace_path(""), extensions, &mut files);
+    assert!(files.len() > 20, "found only {} files", files.len());
     files
 }
 
-fn collect(folder: &Path, files: &mut Vec<(String, String)>) {
-    let Ok(entries) = fs::read_dir(folder) else { return };
-    for entry in entries {
+fn collect(folder: &Path, extensions: &[&str], files: &mut Vec<(String, String)>) {
+    for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
-        if path.is_dir() {
-            collect(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let name = path.strip_prefix(root()).unwrap().to_str().unwrap().to_owned();
-            files.push((name, fs::read_to_string(&path).unwrap()));
+        let name = path.strip_prefix(workspace_path("")).unwrap().to_str().unwrap().to_owned();
+        if !path.is_dir() {
+            if path.extension().is_some_and(|found| extensions.iter().any(|one| found == *one)) {
+                files.push((name, fs::read_to_string(&path).unwrap()));
+            }
+        } else if name != "target" && !name.starts_with('.') && !path.join("commit.txt").exists() {
+            collect(&path, extensions, files);
         }
     }
 }
 
-/// Without it files would grow until nobody finds the room for a change.
 #[test]
-fn files_stay_short() {
-    let long: Vec<String> = sources()
+fn source_files_have_at_most_400_lines() {
+    let long: Vec<String> = files(&["rs"])
         .iter()
         .map(|(name, text)| (name, text.lines().count()))
-        .filter(|&(_, lines)| lines > MAX_LINES)
+        .filter(|&(_, lines)| lines > MAX_FILE_LINES)
         .map(|(name, lines)| format!("{name}: {lines} lines"))
         .collect();
-    assert!(long.is_empty(), "over {MAX_LINES} lines:\n{}", long.join("\n"));
+    assert!(long.is_empty(), "over {MAX_FILE_LINES} lines:\n{}", long.join("\n"));
 }
 
-/// Without it a controller could be called from the API, or the state machine could reach for a socket.
 #[test]
-fn imports_point_down() {
-    let mut wrong = Vec::new();
-    for (name, text) in sources() {
-        let Some(from) = module_of(&name) else { continue };
-        for to in imported_modules(&text) {
-            if to == from
-                || EVERYWHERE.contains(&to.as_str())
-                || EVERYWHERE.contains(&from.as_str())
-            {
-                continue;
-            }
-            let (Some(above), Some(below)) = (layer(&from), layer(&to)) else {
-                wrong.push(format!("{name}: `{to}` or `{from}` has no layer"));
-                continue;
-            };
-            let sibling = SIBLINGS.contains(&(from.as_str(), to.as_str()));
-            if below >= above && !sibling {
-                wrong.push(format!("{name}: {from} (layer {above}) imports {to} (layer {below})"));
-            }
+fn every_folder_of_src_is_a_crate_of_at_most_25000_lines() {
+    let mut lines: BTreeMap<String, usize> = BTreeMap::new();
+    for (name, text) in files(&["rs"]) {
+        if let Some((folder, _)) = name.strip_prefix("src/").and_then(|rest| rest.split_once('/')) {
+            *lines.entry(folder.to_owned()).or_default() += text.lines().count();
         }
     }
-    assert!(wrong.is_empty(), "imports against the layers:\n{}", wrong.join("\n"));
+    for (folder, lines) in lines {
+        let manifest = workspace_path(format!("src/{folder}/Cargo.toml"));
+        assert!(manifest.exists(), "src/{folder} is not a crate");
+        assert!(lines <= MAX_CRATE_LINES, "src/{folder} has {lines} lines; split the crate");
+    }
 }
 
-/// Without it a second importer would tie the whole house to one library's types.
 #[test]
-fn libraries_have_one_importer() {
-    let mut wrong = Vec::new();
-    for (name, text) in sources() {
-        for (library, homes) in IMPORTERS {
-            let used =
-                text.lines().map(str::trim_start).filter(|line| !line.starts_with("//")).any(
-                    |line| {
-                        line.contains(&format!("use {library}::"))
-                            || line.contains(&format!(" {library}::"))
-                            || line.contains(&format!("({library}::"))
-                            || line.contains(&format!("<{library}::"))
-                    },
-                );
-            if used && !homes.iter().any(|home| name.starts_with(home)) {
-                wrong.push(format!("{name} uses {library}, which belongs to {homes:?}"));
-            }
+fn crates_depend_only_on_allowed_crates() {
+    for package in packages() {
+        let name = package.short_name();
+        let find = |table: &[(&str, &'static [&'static str])]| {
+            table.iter().find(|(from, _)| *from == name).map(|(_, to)| to.to_vec())
+        };
+        let allowed = match (find(ALLOWED), find(ALLOWED_AT_THE_BOTTOM)) {
+            (Some(allowed), _) => [&allowed[..], &BASE].concat(),
+            (_, Some(allowed)) => allowed,
+            _ if ["cli", "chaos", "navarch"].contains(&name) => continue,
+            _ => panic!("add {name} to the table of allowed dependencies"),
+        };
+        for used in package.normal_dependencies().filter_map(|used| used.strip_prefix("navarch-")) {
+            assert!(allowed.contains(&used), "{name} must not depend on {used}");
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Without it the replicated state could depend on the runtime, the clock or the network.
 #[test]
-fn the_state_machine_is_pure() {
-    let manifest = fs::read_to_string(root().join("src/fleet/Cargo.toml")).unwrap();
-    let dependencies = manifest.split("[dev-dependencies]").next().unwrap();
-    for impure in ["tokio", "tonic", "openraft", "rand", "navarch-host", "navarch-cluster", "sled"]
-    {
-        for end in ['.', ' ', '='] {
-            let line = format!("\n{impure}{end}");
-            assert!(!dependencies.contains(&line), "navarch-fleet must not depend on {impure}");
+fn no_crate_depends_on_the_facade() {
+    for package in packages() {
+        let depends = package.dependencies.iter().any(|dependency| dependency.name == "navarch");
+        assert!(!depends, "{} must depend on the crates that it uses", package.name);
+    }
+}
+
+#[test]
+fn restricted_libraries_are_used_only_by_their_crates() {
+    for package in packages().iter().filter(|package| package.short_name() != "testing") {
+        for (library, users) in LIBRARY_USERS {
+            let is_used = package.normal_dependencies().any(|used| used == *library);
+            let name = package.short_name();
+            assert!(!is_used || users.contains(&name), "{name}: only {users:?} may use {library}");
         }
     }
-    let cluster = fs::read_to_string(root().join("cluster/Cargo.toml")).unwrap();
-    assert!(!cluster.contains("navarch-fleet"), "cluster must not know the fleet");
 }
 
-/// Without it a build that somebody runs could have bugs that were planted to try the suite.
+#[test]
+fn fleet_depends_on_no_runtime_network_or_randomness() {
+    for used in package("fleet").normal_dependencies() {
+        assert!(!["tokio", "tonic", "rand"].contains(&used), "fleet must not depend on {used}");
+    }
+}
+
+/// The manifest in `tests/support` explains why.
+#[test]
+fn testing_crate_lists_every_library_of_the_workspace() {
+    let libraries = |package: &Package| -> BTreeSet<(String, Vec<String>)> {
+        let used = package.dependencies.iter().filter(|one| one.kind.as_deref() != Some("build"));
+        let used = used.filter(|one| !one.name.starts_with("navarch"));
+        used.map(|one| (one.name.clone(), one.features.clone())).collect()
+    };
+    let all: BTreeSet<_> = packages().iter().flat_map(libraries).collect();
+    let listed = libraries(&package("testing"));
+    let missing: Vec<_> = all.difference(&listed).collect();
+    assert!(missing.is_empty(), "add {missing:?} to tests/support/Cargo.toml");
+}
+
 #[test]
 fn planted_bugs_are_in_no_default_build() {
-    for manifest in ["Cargo.toml", "src/host/Cargo.toml", "cluster/Cargo.toml", "chaos/Cargo.toml"]
-    {
-        let text = fs::read_to_string(root().join(manifest)).unwrap();
-        let named = text.lines().filter(|line| line.contains("planted-bugs"));
-        let allowed = ["[]", "[\"navarch-host/planted-bugs\"]", "[\"navarch/planted-bugs\"]"];
-        let allowed = allowed.map(|passed_on| format!("planted-bugs = {passed_on}"));
-        let wrong: Vec<_> = named.filter(|line| !allowed.iter().any(|it| it == line)).collect();
-        assert!(wrong.is_empty(), "{manifest} asks for planted bugs: {wrong:?}");
-        assert!(!text.contains("\ndefault = "), "{manifest} has default features");
+    const FEATURE: &str = "planted-bugs";
+    for package in packages() {
+        let name = &package.name;
+        for (feature, enables) in &package.features {
+            let plants = enables.iter().any(|enabled| enabled.contains(FEATURE));
+            assert!(!plants || feature == FEATURE, "{name}: feature {feature} plants bugs");
+        }
+        let mut requested = package.dependencies.iter().flat_map(|one| &one.features);
+        assert!(requested.all(|feature| feature != FEATURE), "{name} requests planted bugs");
     }
-    let planted = fs::read_to_string(root().join("src/host/planted.rs")).unwrap();
+    let planted = fs::read_to_string(workspace_path("src/host/planted.rs")).unwrap();
     let plain = "#[cfg(not(feature = \"planted-bugs\"))]\n#[inline(always)]\npub const fn is(_: Bug) -> bool {\n    false\n}";
-    assert!(planted.contains(plain), "a build without the feature must know that there are none");
-    for (name, text) in sources() {
+    assert!(planted.contains(plain), "a build without the feature must have no planted bugs");
+    for (name, text) in files(&["rs"]) {
         let reads = text.contains("NAVARCH_PLANTED_BUG");
         let home = ["src/host/planted.rs", "tests/architecture.rs"].contains(&name.as_str());
         assert!(!reads || home, "{name} names the variable that `navarch_host::planted` reads");
     }
-}
-
-/// Folders of `src` that are crates of their own.
-const CRATES: [&str; 4] = ["fleet/", "host/", "outbound/", "scheduler/"];
-
-/// The root crate's module that a file belongs to.
-fn module_of(name: &str) -> Option<String> {
-    let path = name.strip_prefix("src/")?;
-    if CRATES.iter().any(|folder| path.starts_with(folder)) || path == "lib.rs" {
-        return None;
-    }
-    let first = path.split('/').next()?;
-    Some(first.trim_end_matches(".rs").to_owned())
-}
-
-/// The root crate's modules that a file names in `crate::` paths.
-fn imported_modules(text: &str) -> Vec<String> {
-    let mut modules = Vec::new();
-    let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
-    let code: String = code.collect::<Vec<_>>().join("\n");
-    for marker in ["crate::", "navarch::"] {
-        for (at, _) in code.match_indices(marker) {
-            // `pub(in crate::x)` and `navarch_fleet::` are no imports of ours.
-            let before = code[..at].chars().next_back().unwrap_or(' ');
-            if before.is_alphanumeric() || before == '_' {
-                continue;
-            }
-            let rest = &code[at + marker.len()..];
-            if let Some(group) = rest.strip_prefix('{') {
-                modules.extend(top_level_names(group));
-            } else {
-                modules.extend(first_name(rest));
-            }
-        }
-    }
-    modules
-}
-
-/// The first path segment of each item of a `{...}` import group.
-fn top_level_names(group: &str) -> Vec<String> {
-    let mut names = Vec::new();
-    let mut depth = 1;
-    let mut item = String::new();
-    for character in group.chars() {
-        match character {
-            '{' => depth += 1,
-            '}' => depth -= 1,
-            _ => {}
-        }
-        if depth == 0 || (depth == 1 && character == ',') {
-            names.extend(first_name(item.trim()));
-            item.clear();
-        } else {
-            item.push(character);
-        }
-        if depth == 0 {
-            break;
-        }
-    }
-    names
-}
-
-fn first_name(path: &str) -> Option<String> {
-    let name: String = path
-        .chars()
-        .take_while(|c| c.is_ascii_lowercase() || *c == '_' || c.is_ascii_digit())
-        .collect();
-    (!name.is_empty()).then_some(name)
-}
-
-fn layer(module: &str) -> Option<u8> {
-    LAYERS.iter().find(|(name, _)| *name == module).map(|&(_, layer)| layer)
 }

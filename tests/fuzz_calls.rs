@@ -1,11 +1,5 @@
 //! Every unary call of the public port, with messages that no client of ours would send, against a replica as it is run.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::expect_used,
-    reason = "an assumption that fails is a test that fails"
-)]
-
 use std::net::SocketAddr;
 
 use navarch::{

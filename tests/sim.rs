@@ -1,7 +1,5 @@
 //! `navarch sim` as a person runs it: every scenario that comes with it, and what it says of mistakes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 use std::{
     fs,
     path::Path,

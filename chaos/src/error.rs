@@ -1,6 +1,6 @@
 use std::{io, path::PathBuf, time::Duration};
 
-use navarch::client::{CallError, ClientError};
+use navarch_client::{CallError, ClientError};
 
 /// Why a run could not be carried out. What a run finds wrong with the system is no error but a violation.
 #[derive(Debug, thiserror::Error)]

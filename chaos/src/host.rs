@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch::client::{Client, ClientOptions};
+use navarch_client::{Client, ClientOptions};
 use navarch_host::{Clock, Network, Spawner, SystemNetwork, SystemSpawner};
 
 use crate::error::ChaosError;

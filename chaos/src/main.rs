@@ -322,7 +322,7 @@ fn complain(text: &str) {
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    navarch::config::parse_duration(text).map_err(|error| error.to_string())
+    navarch_config::parse_duration(text).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-use navarch::client::Client;
+use navarch_client::Client;
 
 use crate::{error::ChaosError, proc::Group};
 

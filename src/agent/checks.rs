@@ -2,9 +2,9 @@ use navarch_proto::{
     api::{GpuMetrics, HealthCheckResult, HealthStatus},
     timestamp::from_unix_ms,
 };
+use navarch_reports::driver_report::{DRIVER_GRACE, DriverDown, DriverReport};
 
 use super::{
-    driver_report::{DRIVER_GRACE, DriverDown, DriverReport},
     gpu::{DriverFault, DriverFaultKind, GpuError, XidWatch},
     kernel_log::LogWatch,
     shared::{Settings, Shared},

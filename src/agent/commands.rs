@@ -1,5 +1,9 @@
 use std::time::Duration;
 
+use navarch_client::{
+    CallError, CallOptions, Failure,
+    rpc::{AckCommand, PollCommands},
+};
 use navarch_proto::api::{
     AckCommandRequest, CommandResult, NodeCommand, NodeCommandType, PollCommandsRequest,
 };
@@ -9,10 +13,6 @@ use super::{
     pace::Pace,
     repair,
     shared::Shared,
-};
-use crate::client::{
-    CallError, CallOptions, Failure,
-    rpc::{AckCommand, PollCommands},
 };
 
 /// How long a poll waits for work: the longest that a group allows.

@@ -1,5 +1,6 @@
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
+use navarch_client::{Balance, ClientOptions};
 use navarch_fleet::{REPAIR_LABEL, RepairAction};
 use navarch_host::{Clock, Spawner};
 
@@ -7,7 +8,6 @@ use super::{
     Diagnostic, OutboxBounds,
     gpu::{GpuSource, NoGpus},
 };
-use crate::client::{Balance, ClientOptions};
 
 /// Who this node is and what its agent may do. [`AgentConfig::new`] fills in the usual values.
 #[derive(Clone)]

@@ -7,12 +7,12 @@ use std::{
     sync::{PoisonError, RwLock, RwLockReadGuard},
 };
 
+use navarch_client::{CallError, Client};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 use tonic::Code;
 
 use super::{AgentError, secret_files::SecretFiles};
-use crate::client::{CallError, Client};
 
 /// What an agent calls with.
 pub(super) struct Credential {

@@ -1,8 +1,7 @@
 use std::{io, path::PathBuf};
 
+use navarch_client::CallError;
 use thiserror::Error;
-
-use crate::client::CallError;
 
 /// Why an agent ended without being told to.
 #[derive(Debug, Error)]

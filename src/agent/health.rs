@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use navarch_client::{CallError, CallOptions, rpc::ReportHealth};
 use navarch_host::Instant;
 use navarch_proto::api::{HealthCheckResult, HealthEvent, ReportHealthRequest};
 use tonic::Code;
@@ -10,7 +11,6 @@ use super::{
     pace::Pace,
     shared::{Shared, jittered},
 };
-use crate::client::{CallError, CallOptions, rpc::ReportHealth};
 
 /// Most events in one report.
 const MAX_BATCH: usize = 500;

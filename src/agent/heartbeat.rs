@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use navarch_client::{CallOptions, Failure, rpc::Heartbeat};
 use navarch_proto::{
     api::{HeartbeatRequest, NodeMetrics},
     timestamp::from_unix_ms,
@@ -11,7 +12,6 @@ use super::{
     shared::{Shared, jittered},
     system::System,
 };
-use crate::client::{CallOptions, Failure, rpc::Heartbeat};
 
 /// Longest time for one heartbeat: a later one tells more. All beats that wait for a leader arrive when there is one, so
 /// this is how much of a fleet's beats come together after an outage; a node is lost after three intervals without one.

@@ -12,21 +12,19 @@ use futures::{
     FutureExt as _,
     future::{self, BoxFuture, join_all},
 };
+use navarch_client::{Client, ClientOptions};
 use navarch_host::{Clock, FakeClock, Instant, Network, ServerSocket, Stream, SystemSpawner};
 use navarch_proto::api::NodeConfig;
 use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::{
-    agent::{
-        AgentConfig, OutboxBounds, client_options,
-        credential::Credential,
-        gpu::{GpuMap, GpuProbe, NoGpus},
-        kernel_log::KernelLog,
-        outbox::Outbox,
-        shared::Parts,
-    },
-    client::{Client, ClientOptions},
+    AgentConfig, OutboxBounds, client_options,
+    credential::Credential,
+    gpu::{GpuMap, GpuProbe, NoGpus},
+    kernel_log::KernelLog,
+    outbox::Outbox,
+    shared::Parts,
 };
 
 const NODES: u32 = 1_000;

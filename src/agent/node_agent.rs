@@ -1,5 +1,6 @@
 use std::{path::PathBuf, sync::Arc};
 
+use navarch_client::Client;
 use navarch_host::{Clock, Spawner};
 use tokio_util::sync::CancellationToken;
 
@@ -17,7 +18,6 @@ use super::{
     shared::{Parts, Shared},
     state_dir::StateDir,
 };
-use crate::client::Client;
 
 /// The process on a node that speaks for it.
 pub struct Agent {

@@ -4,6 +4,7 @@ use std::{
 };
 
 use navarch_host::Clock;
+use navarch_outbound::{Trust, causes, read_body};
 use navarch_proto::{
     api::{HealthEvent, HealthEventType},
     timestamp::from_unix_ms,
@@ -15,7 +16,6 @@ use super::{
     outbox::{Seen, Sighting},
     shared::Shared,
 };
-use crate::outbound::{self, Trust, causes, read_body};
 
 /// How often the cloud is asked, as AWS advises ("Spot Instance interruption notices").
 const ASK_EVERY: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ impl NoticeSource {
 
     /// The id under which the provider knows the machine that asks.
     pub(super) async fn machine_id(&self, clock: &Clock) -> Result<String, String> {
-        let client = outbound::client("navarch-agent", Trust::Plaintext)?;
+        let client = navarch_outbound::client("navarch-agent", Trust::Plaintext)?;
         let url = self.url.trim_end_matches('/');
         let mut reader = Reader { client, url, token: String::new(), seen: BTreeMap::new() };
         let asked = clock.timeout(LONGEST_CALL, reader.machine_id(self.cloud)).await;
@@ -82,7 +82,7 @@ struct Notice {
 /// Asks until the agent stops, and reports each notice once.
 pub(super) async fn run(shared: &Shared) {
     let Some(source) = &shared.notices else { return };
-    let client = match outbound::client("navarch-agent", Trust::Plaintext) {
+    let client = match navarch_outbound::client("navarch-agent", Trust::Plaintext) {
         Ok(client) => client,
         Err(error) => return tracing::error!(error, "notices of the cloud are not read"),
     };

@@ -44,7 +44,7 @@ async fn service() -> (Answers, String) {
 }
 
 fn reader(url: &str) -> Reader<'_> {
-    let client = outbound::client("test", Trust::Plaintext).unwrap();
+    let client = navarch_outbound::client("test", Trust::Plaintext).unwrap();
     Reader { client, url, token: String::new(), seen: BTreeMap::new() }
 }
 

@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use navarch_client::{Answer, CallError, CallOptions, rpc::RegisterNode};
 use navarch_fleet::{REPAIR_WAIT_LABEL, limits::MAX_LABELS};
 use navarch_host::Instant;
 use navarch_proto::api::{GpuInfo, NodeMetadata, RegisterNodeRequest, RegisterNodeResponse};
@@ -12,7 +13,6 @@ use super::{
     shared::{Settings, Shared, jittered},
     system::{self, System},
 };
-use crate::client::{Answer, CallError, CallOptions, rpc::RegisterNode};
 
 /// Pauses after failed registrations.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));

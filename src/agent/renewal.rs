@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use navarch_client::{CallOptions, rpc::RenewNode};
 use navarch_proto::api::RenewNodeRequest;
 
 use super::shared::Shared;
-use crate::client::{CallOptions, rpc::RenewNode};
 
 /// Between two looks whether the secret is old.
 const PERIOD: Duration = Duration::from_hours(1);

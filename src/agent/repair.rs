@@ -1,13 +1,11 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
+use navarch_client::{CallOptions, rpc::PollCommands};
 use navarch_fleet::{BY_PROVIDER, RepairAction};
 use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
+use navarch_reports::driver_report::DRIVER_GRACE;
 
-use super::{
-    Diagnostic, driver_report::DRIVER_GRACE, gpu::DriverFaultKind, memory::Outcome, shared::Shared,
-    system::boot_id,
-};
-use crate::client::{CallOptions, rpc::PollCommands};
+use super::{Diagnostic, gpu::DriverFaultKind, memory::Outcome, shared::Shared, system::boot_id};
 
 /// Between two looks whether the GPUs are idle, or there again.
 const LOOK_EVERY: Duration = Duration::from_secs(2);

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use navarch_client::{CallError, Client, Failure};
 use navarch_host::Clock;
 use navarch_proto::api::NodeConfig;
 use tokio::sync::Notify;
@@ -20,7 +21,6 @@ use super::{
     kernel_log::KernelLog,
     outbox::Outbox,
 };
-use crate::client::{CallError, Client, Failure};
 
 /// Shortest interval that a group may tell.
 const SHORTEST: Duration = Duration::from_millis(100);

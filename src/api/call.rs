@@ -5,11 +5,17 @@ use std::{
 };
 
 use navarch_cluster::Replica;
+use navarch_connect::listener::ListenerCounts;
 use navarch_fleet::{Node, NodeId};
 use navarch_host::{Clock, Instant, Spawner};
 use navarch_proto::{
     api::{ControllerReport, NodeInfo},
     fleet::{RequestKey, proposal::Kind},
+};
+use navarch_provider::CallCounts;
+use navarch_scaling::Autoscalers;
+use navarch_store::{
+    Author, Caller, Committed, FleetStore, View, backup::Outcomes, liveness::Liveness,
 };
 use prost::Message;
 use tokio_util::sync::CancellationToken;
@@ -18,18 +24,19 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use uuid::Builder;
 
 use super::{
-    ProviderSource, call_series::CallSeries, day::Day, deliveries::DeliveryRecorder, errors,
-    exposition::Exposition, gpu_figures::GpuFigures, health_series::HealthSeries,
-    listener::ListenerCounts, principal::Principal, refusals::Refusals,
-    register_pace::RegisterPace, strangers::Strangers, waiters::Waiters, watchers::Watchers,
-    weaknesses::Doors,
-};
-use crate::{
-    backup::Outcomes,
-    liveness::Liveness,
-    provider::CallCounts,
-    scaling::Autoscalers,
-    store::{Author, Caller, Committed, FleetStore, View},
+    ProviderSource,
+    auth::{
+        denied_calls::Refusals, failed_logins::Strangers, principal::Principal, warnings::Doors,
+    },
+    deliveries::DeliveryRecorder,
+    errors,
+    metrics::{
+        call_series::CallSeries, exposition::Exposition, gpu_metrics::GpuFigures,
+        health_series::HealthSeries, pool_history::Day,
+    },
+    registration_limiter::RegisterPace,
+    waiters::Waiters,
+    watchers::Watchers,
 };
 
 /// Answers the last reports of the leader's controllers.
@@ -40,7 +47,7 @@ pub struct Api {
     pub(super) store: FleetStore,
     replica: Replica,
     pub(super) liveness: Arc<Liveness>,
-    pub(super) health_evaluator: crate::health::HealthEvaluator,
+    pub(super) health_evaluator: navarch_health::HealthEvaluator,
     pub(super) waiters: Arc<Waiters>,
     pub(super) deliveries: DeliveryRecorder,
     pub(super) register_pace: RegisterPace,
@@ -92,7 +99,7 @@ impl Api {
             store,
             replica,
             liveness,
-            health_evaluator: crate::health::HealthEvaluator::default(),
+            health_evaluator: navarch_health::HealthEvaluator::default(),
             waiters: Arc::default(),
             deliveries: DeliveryRecorder::default(),
             register_pace: RegisterPace::default(),
@@ -127,12 +134,14 @@ impl Api {
     }
 
     /// Where calls to providers are counted.
-    pub(crate) fn provider_calls(&self) -> Arc<CallCounts> {
+    #[doc(hidden)]
+    pub fn provider_calls(&self) -> Arc<CallCounts> {
         Arc::clone(&self.provider_calls)
     }
 
     /// Says how providers are called, for questions of people; the first word holds.
-    pub(crate) fn set_providers(&self, providers: ProviderSource) {
+    #[doc(hidden)]
+    pub fn set_providers(&self, providers: ProviderSource) {
         let _ = self.providers.set(providers);
     }
 
@@ -143,12 +152,13 @@ impl Api {
         let deliveries = stop.run_until_cancelled(deliveries);
         let refusals = stop.run_until_cancelled(self.refusals.run(&self));
         let day = stop.run_until_cancelled(self.day.run(&self));
-        let vitals = stop.run_until_cancelled(super::disk::tell_others(&self));
+        let vitals = stop.run_until_cancelled(super::metrics::disk::tell_others(&self));
         tokio::join!(waiters, deliveries, refusals, day, vitals);
     }
 
     /// What came of this replica's backups: the control loop that saves them fills it in.
-    pub(crate) fn backups(&self) -> Arc<Outcomes> {
+    #[doc(hidden)]
+    pub fn backups(&self) -> Arc<Outcomes> {
         Arc::clone(&self.backups)
     }
 

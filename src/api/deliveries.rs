@@ -10,11 +10,11 @@ use navarch_proto::{
     fleet::{MarkDelivered, proposal::Kind},
     peer::RelayedCall,
 };
+use navarch_store::FleetStore;
 use tokio::sync::Notify;
 use tonic::Status;
 
-use super::{agent::agent_author, tell_leader::tell_leader};
-use crate::store::FleetStore;
+use super::{agent::agent_author, dispatch::propose_at_leader::tell_leader};
 
 /// The path under which the leader is told by another replica; it is no method of a public service.
 pub(super) const PATH: &str = "/navarch.internal/MarkDelivered";

@@ -5,9 +5,8 @@ use navarch_proto::{
     fleet::{Rejection, RejectionCode},
     peer::Effect,
 };
+use navarch_store::{ProposeError, ReadError};
 use tonic::{Code, Status, metadata::AsciiMetadataValue};
-
-use crate::store::{ProposeError, ReadError};
 
 /// Marks an `unavailable` inside the process with what the forwarder may conclude; never leaves it.
 const EFFECT: &str = "navarch-internal-effect";

@@ -4,10 +4,9 @@ use std::{
     time::Duration,
 };
 
+use navarch_store::{FleetStore, View};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
-
-use crate::store::{FleetStore, View};
 
 /// How many events one look at the journal takes; with more than that to catch up, everybody is woken.
 const EVENTS_PER_LOOK: usize = 10_000;

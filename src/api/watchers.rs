@@ -135,13 +135,13 @@ pub(super) fn framed(
 #[cfg(test)]
 mod tests {
     use navarch_proto::{api::FleetEvent, fleet::proposal::Kind};
-    use prost::Message as _;
-
-    use super::*;
-    use crate::store::{
+    use navarch_store::{
         Author,
         testing::{TestGroup, propose},
     };
+    use prost::Message as _;
+
+    use super::*;
 
     fn indices(mut frames: Bytes) -> Vec<u64> {
         let mut indices = Vec::new();

@@ -1,6 +1,11 @@
 use std::{env, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::{Args, ValueEnum};
+use navarch_agent::{
+    Agent, AgentConfig, AgentError, Diagnostic, NoticeSource, OutboxBounds,
+    gpu::{self, FakeGpus, GpuSource},
+};
+use navarch_client::ClientOptions;
 use secrecy::SecretString;
 
 use super::{
@@ -9,13 +14,6 @@ use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
     signals,
-};
-use crate::{
-    agent::{
-        self, Agent, AgentConfig, AgentError, Diagnostic, NoticeSource, OutboxBounds,
-        gpu::{self, FakeGpus, GpuSource},
-    },
-    client::ClientOptions,
 };
 
 /// The token that admits the node calls only; it need not be able to change the fleet.
@@ -114,7 +112,7 @@ impl AgentArguments {
         let client = invocation.client_with(client_options(invocation))?;
         let (notices, dcgm) = (self.notice_source(), self.dcgm.clone());
         if self.node_id == "auto" {
-            let id = agent::machine_id(notices.as_ref(), &invocation.clock).await;
+            let id = navarch_agent::machine_id(notices.as_ref(), &invocation.clock).await;
             self.node_id = id.map_err(Failure::refused)?;
         }
         let config = self.into_config(invocation);
@@ -173,7 +171,8 @@ impl AgentArguments {
 /// The settings' options, with an agent's patience and token.
 fn client_options(invocation: &Invocation) -> ClientOptions {
     let settings = invocation.client_options();
-    let usual = agent::client_options(invocation.clock.clone(), Arc::clone(&invocation.spawner));
+    let usual =
+        navarch_agent::client_options(invocation.clock.clone(), Arc::clone(&invocation.spawner));
     ClientOptions {
         token: agent_token(invocation),
         ca_file: settings.ca_file,

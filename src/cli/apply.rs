@@ -1,6 +1,7 @@
 use std::{fs, path::Path};
 
 use clap::Args;
+use navarch_client::rpc::ApplyFleet;
 use navarch_proto::api;
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     invocation::Invocation,
     output::{Format, message, message_value},
 };
-use crate::{client::rpc::ApplyFleet, config};
 
 /// `navarch apply -f FILE [--dry-run] [--force]`
 #[derive(Clone, Debug, Args)]
@@ -28,7 +28,7 @@ pub(crate) struct ApplyArguments {
 impl ApplyArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let path = self.file.path();
-        let (config, further) = config::load_whole(path).map_err(Failure::wrong_file)?;
+        let (config, further) = navarch_config::load_whole(path).map_err(Failure::wrong_file)?;
         warn(&config);
         let yaml = fs::read_to_string(path)
             .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
@@ -72,12 +72,12 @@ fn print(
 }
 
 /// Loads a configuration file; a wrong one points at the lines that are wrong.
-pub(crate) fn load(path: &Path) -> Result<config::Config, Failure> {
-    config::load(path).map_err(Failure::wrong_file)
+pub(crate) fn load(path: &Path) -> Result<navarch_config::Config, Failure> {
+    navarch_config::load(path).map_err(Failure::wrong_file)
 }
 
 /// Tells what loads but is probably not meant.
-pub(crate) fn warn(config: &config::Config) {
+pub(crate) fn warn(config: &navarch_config::Config) {
     for warning in &config.warnings {
         message(&format!("warning: {warning}"));
     }

@@ -30,7 +30,7 @@ mod tests {
     use navarch_proto::timestamp::from_unix_ms;
 
     use super::*;
-    use crate::cli::output::{Screen, render_pairs};
+    use crate::output::{Screen, render_pairs};
 
     fn text(status: &BackupStatus) -> String {
         render_pairs(&[("Backup", line(status, 7_200_000))], Screen::default())

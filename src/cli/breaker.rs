@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use navarch_client::rpc::{ListBreakers, OverrideBreaker, ResetBreaker};
 use navarch_proto::api;
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     invocation::Invocation,
     output::{Record as _, message_value},
 };
-use crate::client::rpc::{ListBreakers, OverrideBreaker, ResetBreaker};
 
 /// `navarch breaker ...`
 #[derive(Clone, Debug, Subcommand)]

@@ -1,6 +1,7 @@
 use std::path::Path;
 
 use clap::{Subcommand, ValueEnum};
+use navarch_config::ReplicaConfig;
 use serde_json::json;
 
 use super::{
@@ -11,7 +12,6 @@ use super::{
     output::message,
     pool_check::{held_pools, other_gpus, unsold_types},
 };
-use crate::config::ReplicaConfig;
 
 /// `navarch config ...`
 #[derive(Clone, Debug, Subcommand)]

@@ -1,6 +1,7 @@
 use std::{str::FromStr, time::Duration};
 
 use clap::{Args, ValueEnum};
+use navarch_client::rpc::GetCosts;
 use navarch_proto::{api, timestamp::from_unix_ms};
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     invocation::Invocation,
     output::{Format, message, message_value},
 };
-use crate::client::rpc::GetCosts;
 
 /// What costs are added up by.
 #[derive(Clone, Copy, Debug, ValueEnum)]

@@ -1,6 +1,8 @@
 use std::time::Duration;
 
 use clap::Args;
+use navarch_client::{Client, rpc::ListEvents};
+use navarch_config::format_millis;
 use navarch_host::Instant;
 use navarch_proto::api;
 
@@ -13,10 +15,6 @@ use super::{
     issue::{Order, run_all, send_all},
     node_selection::NodeSelection,
     output::{ResultLine, message},
-};
-use crate::{
-    client::{Client, rpc::ListEvents},
-    config::format_millis,
 };
 
 /// How often the journal is looked at while waiting.

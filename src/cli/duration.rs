@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::config::{DurationError, parse_duration};
+use navarch_config::{DurationError, parse_duration};
 
 /// Reads a duration as configuration files have it, `30s`, `1h30m` or `0`, or in days: `90d`, `1d12h`.
 pub(crate) fn parse(text: &str) -> Result<Duration, DurationError> {

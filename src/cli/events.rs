@@ -1,6 +1,7 @@
 use std::{str::FromStr, time::Duration};
 
 use clap::Args;
+use navarch_client::{Client, rpc::ListEvents};
 use navarch_proto::{
     api::{self, FleetEvent, ListEventsRequest},
     timestamp::to_unix_ms,
@@ -13,7 +14,6 @@ use super::{
     invocation::Invocation,
     output::{Format, Record as _, age, message, message_value},
 };
-use crate::client::{Client, rpc::ListEvents};
 
 /// Events read at a time.
 const PAGE: u32 = 1_000;

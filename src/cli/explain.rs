@@ -1,4 +1,5 @@
 use clap::{Args, ValueEnum};
+use navarch_client::rpc::Explain;
 use navarch_proto::api;
 
 use super::{
@@ -7,7 +8,6 @@ use super::{
     output::{Format, message_value, one_line_of},
     pool::suggest_pool,
 };
-use crate::client::rpc::Explain;
 
 /// `navarch explain KIND NAME`
 #[derive(Clone, Debug, Args)]

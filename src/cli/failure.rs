@@ -7,10 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use miette::{Diagnostic, LabeledSpan, MietteHandlerOpts, SourceCode};
+use navarch_client::CallError;
 use tonic::Code;
 
 use super::output;
-use crate::client::{self, CallError};
 
 /// Characters in a line that is not to be broken.
 const UNBROKEN: usize = 10_000;
@@ -178,14 +178,14 @@ impl Diagnostic for Failure {
     }
 }
 
-impl From<client::Failure> for FailureKind {
-    fn from(failure: client::Failure) -> Self {
+impl From<navarch_client::Failure> for FailureKind {
+    fn from(failure: navarch_client::Failure) -> Self {
         match failure {
-            client::Failure::Refused => Self::Refused,
-            client::Failure::NotFound => Self::NotFound,
-            client::Failure::Unreachable => Self::Unreachable,
-            client::Failure::TimedOut => Self::TimedOut,
-            client::Failure::NotAllowed => Self::NotAllowed,
+            navarch_client::Failure::Refused => Self::Refused,
+            navarch_client::Failure::NotFound => Self::NotFound,
+            navarch_client::Failure::Unreachable => Self::Unreachable,
+            navarch_client::Failure::TimedOut => Self::TimedOut,
+            navarch_client::Failure::NotAllowed => Self::NotAllowed,
         }
     }
 }

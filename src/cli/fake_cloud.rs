@@ -1,7 +1,12 @@
 use std::{env, path::PathBuf, sync::Arc, time::Duration};
 
 use clap::Args;
+use navarch_fake_cloud::{
+    Dialect, FakeCloud, FakeCloudError, FakeCloudOptions,
+    agents::{AgentOptions, Loads},
+};
 use navarch_host::{Clock, Spawner};
+use navarch_provider::fake::CloudOptions;
 use secrecy::SecretString;
 use tokio_util::sync::CancellationToken;
 
@@ -13,13 +18,6 @@ use super::{
     invocation::Invocation,
     settings::split,
     signals::{self, ParentArguments},
-};
-use crate::{
-    fake_cloud::{
-        Dialect, FakeCloud, FakeCloudError, FakeCloudOptions,
-        agents::{AgentOptions, Loads},
-    },
-    provider::fake::CloudOptions,
 };
 
 /// `navarch fake-cloud`

@@ -1,8 +1,8 @@
 use clap::Args;
+use navarch_client::rpc::GetNode;
 use navarch_proto::api;
 
 use super::{failure::Failure, invocation::Invocation};
-use crate::client::rpc::GetNode;
 
 /// `navarch get ID`, and `navarch get TYPE [NAME]` as kubectl has it.
 #[derive(Clone, Debug, Args)]

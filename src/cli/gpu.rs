@@ -1,4 +1,5 @@
 use clap::Subcommand;
+use navarch_client::rpc::{ForgiveGpu, GetGpuHistory, ListGivenUpGpus};
 use navarch_proto::api;
 
 use super::{
@@ -6,7 +7,6 @@ use super::{
     invocation::Invocation,
     output::{message, message_value},
 };
-use crate::client::rpc::{ForgiveGpu, GetGpuHistory, ListGivenUpGpus};
 
 /// `navarch gpu ...`
 #[derive(Clone, Debug, Subcommand)]

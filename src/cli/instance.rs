@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use navarch_client::rpc::{AdoptInstance, GetInstance, ListInstances, TerminateInstance};
 use navarch_proto::api;
 
 use super::{
@@ -11,7 +12,6 @@ use super::{
     level,
     output::{Record as _, message_value},
 };
-use crate::client::rpc::{AdoptInstance, GetInstance, ListInstances, TerminateInstance};
 
 /// Instances asked for at a time.
 const PAGE_SIZE: u32 = 10_000;

@@ -1,9 +1,9 @@
 use std::sync::Arc;
 
+use navarch_client::{CallOptions, Client, ClientOptions, Rpc};
 use navarch_host::{Clock, Spawner};
 
 use super::{failure::Failure, output::Printer, settings::Settings};
-use crate::client::{CallOptions, Client, ClientOptions, Rpc};
 
 /// What a command runs with.
 pub(crate) struct Invocation {

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use navarch_client::rpc::IssueCommand;
 use navarch_proto::api;
 use serde_json::{Value, json};
 
@@ -9,7 +10,6 @@ use super::{
     invocation::Invocation,
     output::{ResultLine, message_value},
 };
-use crate::client::rpc::IssueCommand;
 
 /// An order to a node, as it is sent.
 pub(crate) struct Order {

@@ -1,14 +1,14 @@
 use clap::Args;
+use navarch_client::{
+    CallError,
+    rpc::{ChangeLevel, GetLevel},
+};
 use navarch_proto::api::{self, LevelChange};
 
 use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
     output::{Cell, Column, Format, Record, Tone, message_value, render_pairs},
-};
-use crate::client::{
-    CallError,
-    rpc::{ChangeLevel, GetLevel},
 };
 
 /// `navarch replica level`

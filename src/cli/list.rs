@@ -1,4 +1,5 @@
 use clap::Args;
+use navarch_client::rpc::ListNodes;
 use navarch_proto::api;
 
 use super::{
@@ -6,7 +7,6 @@ use super::{
     failure::Failure,
     invocation::Invocation,
 };
-use crate::client::rpc::ListNodes;
 
 /// Nodes asked for at a time: far below the size limit of an answer, few enough calls for a large fleet.
 const PAGE_SIZE: u32 = 5_000;

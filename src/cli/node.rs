@@ -1,4 +1,5 @@
 use clap::Subcommand;
+use navarch_client::rpc::{ForgetNode, ResetNodeSecret};
 use navarch_proto::api;
 use serde_json::json;
 
@@ -6,7 +7,6 @@ use super::{
     cordon::CordonArguments, drain::DrainArguments, failure::Failure, get, invocation::Invocation,
     list::ListArguments, repair::RepairArguments, uncordon::UncordonArguments,
 };
-use crate::client::rpc::{ForgetNode, ResetNodeSecret};
 
 /// `navarch node ...`
 #[derive(Clone, Debug, Subcommand)]

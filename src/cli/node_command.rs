@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use navarch_client::rpc::{GetCommand, ListCommands};
 use navarch_proto::api;
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
     issue::Order,
     output::{Record as _, message_value},
 };
-use crate::client::rpc::{GetCommand, ListCommands};
 
 /// How often the result of a command is looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

@@ -1,5 +1,6 @@
 use std::collections::{BTreeSet, HashMap};
 
+use navarch_api::redundancy::{Outlook, Redundancy};
 use navarch_proto::api::{self, ControllerReport, ReplicaInfo};
 
 use super::{
@@ -8,7 +9,6 @@ use super::{
     failure::{Failure, FailureKind},
     output::{Cell, Column, Record, Screen, Tone, age, render, render_pairs},
 };
-use crate::redundancy::{Outlook, Redundancy};
 
 const CONTROLLER_COLUMNS: [Column; 6] = [
     Column::always("Controller"),
@@ -267,8 +267,9 @@ fn controllers(
 
 #[cfg(test)]
 mod tests {
+    use navarch_api::redundancy::with_states;
+
     use super::*;
-    use crate::redundancy::with_states;
 
     fn replica(id: u64, voter: bool, last_contact_ms: Option<u64>) -> ReplicaInfo {
         ReplicaInfo {

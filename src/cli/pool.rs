@@ -1,6 +1,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use navarch_client::rpc::{GetPool, ListPools, PausePool, ReportPoolMetrics, RetryPool, ScalePool};
+use navarch_config::nearest;
 use navarch_proto::api;
 use serde_json::Value;
 
@@ -10,10 +12,6 @@ use super::{
     invocation::Invocation,
     level,
     output::{Record as _, message_value},
-};
-use crate::{
-    client::rpc::{GetPool, ListPools, PausePool, ReportPoolMetrics, RetryPool, ScalePool},
-    config::nearest,
 };
 
 /// `navarch pool ...`

@@ -2,19 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use navarch_config::Config;
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
+use navarch_provider::{
+    CustomProviders, InstanceType, Provider,
+    catalogue::{ProviderKind, other_gpu},
+    drift::{instance_type, wanted_type},
+    fake::NoAgents,
+    registry::{BuildContext, Environment, build},
+};
 
 use super::invocation::Invocation;
-use crate::{
-    config::Config,
-    provider::{
-        CustomProviders, InstanceType, Provider,
-        catalogue::{ProviderKind, other_gpu},
-        drift::{instance_type, wanted_type},
-        fake::NoAgents,
-        registry::{BuildContext, Environment, build},
-    },
-};
 
 /// How long a provider may take to say what it sells.
 const PATIENCE: Duration = Duration::from_secs(20);

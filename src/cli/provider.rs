@@ -1,8 +1,8 @@
 use clap::{Args, Subcommand};
+use navarch_client::rpc::{CheckProvider, ListInstanceTypes};
 use navarch_proto::api;
 
 use super::{failure::Failure, invocation::Invocation};
-use crate::client::rpc::{CheckProvider, ListInstanceTypes};
 
 /// `navarch provider ...`
 #[derive(Clone, Debug, Subcommand)]

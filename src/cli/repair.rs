@@ -1,4 +1,5 @@
 use clap::{ArgGroup, Args, ValueEnum};
+use navarch_client::rpc::RepairNode;
 use navarch_fleet::RepairAction;
 use navarch_proto::api;
 
@@ -8,7 +9,6 @@ use super::{
     node_selection::NodeSelection,
     output::{ResultLine, message_value},
 };
-use crate::client::rpc::RepairNode;
 
 /// `navarch node repair ID...`
 #[derive(Clone, Debug, Args)]

@@ -1,4 +1,9 @@
 use clap::{Args, Subcommand};
+use navarch_api::redundancy;
+use navarch_client::{
+    CallError, CallOptions, Client,
+    rpc::{AddReplica, ListReplicas, PromoteReplica, RemoveReplica, TransferLeader},
+};
 use navarch_proto::api;
 use serde_json::{Value, json};
 
@@ -8,13 +13,6 @@ use super::{
     level::LevelArguments,
     output::{Format, Record as _, message, message_value},
     overview::redundancy_line,
-};
-use crate::{
-    client::{
-        CallError, CallOptions, Client,
-        rpc::{AddReplica, ListReplicas, PromoteReplica, RemoveReplica, TransferLeader},
-    },
-    redundancy,
 };
 
 /// `navarch replica ...`

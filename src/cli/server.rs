@@ -1,6 +1,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use navarch_server::Options;
 use rustix::{fs::Mode, process::umask};
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     invocation::Invocation,
     signals::{self, ParentArguments},
 };
-use crate::server::{self, Options};
 
 /// `navarch server --config FILE`
 #[derive(Clone, Debug, Args)]
@@ -43,7 +43,7 @@ impl ServerArguments {
         self.parent.watch(&stop, invocation)?;
         options.data_dir = self.data_dir;
         options.bootstrap = self.bootstrap;
-        server::run(options, stop)
+        navarch_server::run(options, stop)
             .await
             .map_err(|error| Failure::refused(format!("this replica cannot go on: {error}")))
     }

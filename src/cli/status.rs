@@ -1,6 +1,8 @@
 use std::time::Duration;
 
 use clap::Args;
+use navarch_api::redundancy::{Outlook, Redundancy};
+use navarch_client::{CallOptions, Client, rpc::GetFleetStatus};
 use navarch_proto::api;
 use serde_json::{Value, json};
 
@@ -10,10 +12,6 @@ use super::{
     output::{CLEAR, Format, message, message_value},
     overview::Overview,
     replica, signals,
-};
-use crate::{
-    client::{CallOptions, Client, rpc::GetFleetStatus},
-    redundancy::{Outlook, Redundancy},
 };
 
 /// Between two looks of `--watch`.

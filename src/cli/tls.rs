@@ -2,6 +2,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use navarch_cluster::{TlsInitError, init_tls_for};
+use navarch_provider::join_key::{self, JoinKey};
 use serde_json::json;
 
 use super::{
@@ -9,7 +10,6 @@ use super::{
     invocation::Invocation,
     output::{Cell, Column, Format, message, render},
 };
-use crate::join_key::{self, JoinKey};
 
 const COLUMNS: [Column; 4] = [
     Column::always("Host"),

@@ -7,6 +7,7 @@ use std::{
 };
 
 use clap::{Args, Subcommand, ValueEnum};
+use navarch_client::rpc::{CreateToken, ListTokens, RevokeToken, RotateToken, WhoAmI};
 use navarch_fleet::role_word;
 use navarch_proto::api::{self, TokenRole};
 
@@ -16,7 +17,6 @@ use super::{
     invocation::Invocation,
     output::{age, message, message_value},
 };
-use crate::client::rpc::{CreateToken, ListTokens, RevokeToken, RotateToken, WhoAmI};
 
 /// `navarch token ...`
 #[derive(Clone, Debug, Subcommand)]

@@ -1,6 +1,10 @@
 use std::{collections::HashMap, time::Duration};
 
 use clap::Args;
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{GetCosts, ListNodes, ListPools},
+};
 use navarch_proto::api;
 
 use super::{
@@ -12,10 +16,6 @@ use super::{
     replica,
     rows::dollars,
     signals,
-};
-use crate::client::{
-    CallOptions, Client,
-    rpc::{GetCosts, ListNodes, ListPools},
 };
 
 const POOLS: [Column; 7] = [

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use navarch_client::rpc::ClearRuleVerdicts;
 use navarch_proto::api;
 
 use super::{
@@ -12,7 +13,6 @@ use super::{
     node_selection::NodeSelection,
     output::{Format, message, message_value, one_line_of},
 };
-use crate::client::rpc::ClearRuleVerdicts;
 
 /// `navarch uncordon ID...`, `navarch uncordon --rule NAME`
 #[derive(Clone, Debug, Args)]

@@ -18,7 +18,7 @@ use navarch_host::{Clock, FakeClock, Network, ServerSocket, Stream, SystemSpawne
 use navarch_proto::api::HeartbeatRequest;
 use tokio_util::sync::CancellationToken;
 
-use crate::client::{CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
+use crate::{CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
 
 const SECOND: Duration = Duration::from_secs(1);
 

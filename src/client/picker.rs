@@ -126,7 +126,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::client::address::Address;
+    use crate::address::Address;
 
     fn picker(count: usize, balance: Balance, chance: usize, clock: &Clock) -> Picker {
         let replicas = (0..count)

@@ -2,16 +2,16 @@ use super::section::Section;
 
 /// Whom a replica answers without a token: `server.require_token` and `server.metrics`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct AccessConfig {
+pub struct AccessConfig {
     /// Nobody, but for probes. Without it everybody is an admin where `NAVARCH_AUTH_TOKEN` is not set.
-    pub(crate) require_token: bool,
+    pub require_token: bool,
     /// What it tells those who read `/metrics`.
-    pub(crate) metrics: MetricsAccess,
+    pub metrics: MetricsAccess,
 }
 
 /// Who may read what of `/metrics`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum MetricsAccess {
+pub enum MetricsAccess {
     /// Anybody all of it.
     #[default]
     Open,
@@ -36,7 +36,7 @@ pub(super) fn read(server: Option<&Section<'_>>) -> AccessConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{load::parse_whole, mistakes_test::refusal};
+    use crate::{load::parse_whole, mistakes_test::refusal};
 
     /// Without it a replica that was to ask for tokens would admit everybody.
     #[test]

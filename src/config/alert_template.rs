@@ -5,7 +5,7 @@ const USUAL: &str = r#"{"key": "{{key}}", "status": "{{status}}", "subject": "{{
 
 /// JSON with places: each text in it is filled in by itself, so that whatever a message says stays text.
 #[derive(Clone, Debug)]
-pub(crate) struct AlertTemplate(Value);
+pub struct AlertTemplate(Value);
 
 const PLACES: [&str; 8] =
     ["key", "status", "action", "subject", "text", "text_escaped", "since", "cluster"];
@@ -16,7 +16,7 @@ impl AlertTemplate {
     /// # Errors
     ///
     /// What is wrong with it, for people.
-    pub(crate) fn read(text: &str) -> Result<Self, String> {
+    pub fn read(text: &str) -> Result<Self, String> {
         let text = if text.trim().is_empty() { USUAL } else { text };
         let value: Value =
             serde_json::from_str(text).map_err(|error| format!("is no JSON: {error}"))?;
@@ -31,10 +31,7 @@ impl AlertTemplate {
     }
 
     /// The JSON with each text as `change` makes it.
-    pub(crate) fn filled<E>(
-        &self,
-        change: &impl Fn(&str) -> Result<String, E>,
-    ) -> Result<Value, E> {
+    pub fn filled<E>(&self, change: &impl Fn(&str) -> Result<String, E>) -> Result<Value, E> {
         each_text(self.0.clone(), change)
     }
 }

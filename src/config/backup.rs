@@ -98,7 +98,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
-    use crate::config::{load::parse_whole, mistakes_test::refusal};
+    use crate::{load::parse_whole, mistakes_test::refusal};
 
     fn backup(server: &str) -> Option<BackupConfig> {
         let text = format!(

@@ -47,7 +47,7 @@ fn of_place(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Optio
 
 #[cfg(test)]
 mod tests {
-    use crate::config::parse;
+    use crate::parse;
 
     fn warnings(provider: &str, pool: &str) -> Vec<String> {
         let text = format!(

@@ -113,7 +113,7 @@ fn check_entry(section: &Section<'_>, (key, shape): (&str, Shape), (name, value)
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{mistakes_test::refusal, parse};
+    use crate::{mistakes_test::refusal, parse};
 
     /// Without it what a cloud needs would be read and not arrive, or a price be no number.
     #[test]

@@ -18,15 +18,15 @@ const MAX_NODES: usize = 200_000;
 
 /// A YAML value that remembers where it stands.
 #[derive(Debug)]
-pub(crate) struct Node {
-    pub(crate) value: Value,
+pub struct Node {
+    pub value: Value,
     /// Where it is used; for an alias, the alias.
-    pub(crate) span: Range<usize>,
+    pub span: Range<usize>,
 }
 
 /// What a [`Node`] holds.
 #[derive(Debug)]
-pub(crate) enum Value {
+pub enum Value {
     Null,
     Scalar { kind: Kind, text: String },
     List(Vec<Node>),
@@ -35,7 +35,7 @@ pub(crate) enum Value {
 
 /// What an unquoted scalar looks like; a quoted one is text.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Flag(bool),
     Whole(i128),
     Number(f64),
@@ -44,14 +44,14 @@ pub(crate) enum Kind {
 
 /// A key of a map with its value. Keys may repeat: the reader refuses that with both places.
 #[derive(Debug)]
-pub(crate) struct Entry {
-    pub(crate) key: String,
-    pub(crate) key_span: Range<usize>,
-    pub(crate) node: Node,
+pub struct Entry {
+    pub key: String,
+    pub key_span: Range<usize>,
+    pub node: Node,
 }
 
 /// Reads the one YAML document of a file. `None` after a problem, which is in the report.
-pub(crate) fn parse(report: &Report, text: &str) -> Option<Node> {
+pub fn parse(report: &Report, text: &str) -> Option<Node> {
     match serde_saphyr::from_str_with_options::<Raw>(text, options()) {
         Ok(raw) => Some(raw.finish(report)),
         Err(error) => {

@@ -60,20 +60,20 @@ pub fn load(path: impl AsRef<Path>) -> Result<Config, ConfigError> {
 
 /// What a file says that a [`Config`] has no place for: it is of a release whose fields stay as they are.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Further {
-    pub(crate) backup: Option<BackupConfig>,
-    pub(crate) access: AccessConfig,
+pub struct Further {
+    pub backup: Option<BackupConfig>,
+    pub access: AccessConfig,
     /// The file of `cluster.join_key`.
-    pub(crate) join_key: Option<PathBuf>,
+    pub join_key: Option<PathBuf>,
     /// The files that pools name with `user_data_file`, as the configuration writes them, and their texts once they were read.
-    pub(crate) files: BTreeMap<String, String>,
+    pub files: BTreeMap<String, String>,
     /// Which pool names which file.
     user_data_files: Vec<(String, String)>,
-    pub(crate) secrets: SecretRules,
+    pub secrets: SecretRules,
 }
 
 /// The same with all that the file says.
-pub(crate) fn load_whole(path: &Path) -> Result<(Config, Further), ConfigError> {
+pub fn load_whole(path: &Path) -> Result<(Config, Further), ConfigError> {
     let text = read(path, MAX_FILE)?;
     let (mut config, mut further) = parse_whole(&text, &path.display().to_string())?;
     if let Some(policy) = &config.health_policy {
@@ -98,7 +98,7 @@ fn give_user_data(fleet: &mut FleetSpec, further: &Further) {
 }
 
 /// Reads a health policy file, whose content its compiler checks.
-pub(crate) fn read_policy(path: &Path) -> Result<String, ConfigError> {
+pub fn read_policy(path: &Path) -> Result<String, ConfigError> {
     read(path, MAX_POLICY)
 }
 
@@ -136,7 +136,7 @@ pub fn parse_fleet(yaml: &str, policy_yaml: &str) -> Result<FleetSpec, ConfigErr
 }
 
 /// The same with the texts of the files that pools name.
-pub(crate) fn parse_fleet_with(
+pub fn parse_fleet_with(
     yaml: &str,
     policy_yaml: &str,
     files: &BTreeMap<String, String>,
@@ -173,7 +173,7 @@ struct Parts {
 
 /// Reads a configuration that is a block of another file, under the key `path`. `folder` is for relative paths; the
 /// policy that it names is not read.
-pub(crate) fn read_block(
+pub fn read_block(
     report: &Report,
     (path, at): (String, Range<usize>),
     block: &Node,

@@ -8,7 +8,7 @@ use rstest::rstest;
 use super::{Config, ConfigError, InitialReplica, TlsFiles, dev_file, load, parse, parse_fleet};
 
 fn example(name: &str) -> Config {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/examples").join(name);
+    let path = navarch_testing::workspace_path("deploy/examples").join(name);
     load(path).unwrap_or_else(|error| panic!("{error}"))
 }
 
@@ -117,7 +117,7 @@ fn health_blocks(#[case] of_pool: &str, #[case] of_defaults: &str, #[case] expec
 fn the_replica_example() {
     let config = example("replica.yaml");
     let replica = config.replica;
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/examples");
+    let folder = navarch_testing::workspace_path("deploy/examples");
     assert_eq!(replica.name, "r1");
     assert_eq!(replica.data_dir, Path::new("/var/lib/navarch"));
     assert_eq!(replica.external_address, "https://navarch.example:50051");

@@ -82,7 +82,7 @@ impl miette::Diagnostic for Problems {
 }
 
 /// Collects problems and warnings while a file is read, so that one run tells all of them.
-pub(crate) struct Report {
+pub struct Report {
     name: String,
     text: Arc<str>,
     problems: RefCell<Vec<Problem>>,
@@ -90,7 +90,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    pub(crate) fn new(name: &str, text: &str) -> Self {
+    pub fn new(name: &str, text: &str) -> Self {
         Self {
             name: name.to_owned(),
             text: Arc::from(text),
@@ -100,12 +100,12 @@ impl Report {
     }
 
     /// A report on the same text whose problems nobody hears of, for a first look.
-    pub(crate) fn aside(&self) -> Self {
+    pub fn aside(&self) -> Self {
         Self::new(&self.name, &self.text)
     }
 
     /// Something that makes the file unusable.
-    pub(crate) fn problem(&self, key: &str, span: Range<usize>, message: impl Into<String>) {
+    pub fn problem(&self, key: &str, span: Range<usize>, message: impl Into<String>) {
         note(&self.problems, self.locate(key, span, message.into()));
     }
 
@@ -115,7 +115,7 @@ impl Report {
     }
 
     /// The warnings, one line each, if there was no problem.
-    pub(crate) fn finish(self) -> Result<Vec<String>, Box<Problems>> {
+    pub fn finish(self) -> Result<Vec<String>, Box<Problems>> {
         if !self.problems.borrow().is_empty() {
             return Err(self.refuse());
         }
@@ -124,7 +124,7 @@ impl Report {
     }
 
     /// The file cannot be used; a reader that gave up has reported why.
-    pub(crate) fn refuse(self) -> Box<Problems> {
+    pub fn refuse(self) -> Box<Problems> {
         let mut found = self.problems.into_inner();
         found.sort_by_key(|problem| problem.span.start);
         let more = found.len().saturating_sub(MAX_LISTED);
@@ -139,7 +139,7 @@ impl Report {
     }
 
     /// The slice of the file that a span covers; empty if it covers none.
-    pub(crate) fn slice(&self, span: &Range<usize>) -> &str {
+    pub fn slice(&self, span: &Range<usize>) -> &str {
         self.text.get(span.clone()).unwrap_or_default()
     }
 

@@ -9,10 +9,10 @@ use super::{address::check_url, notifier::is_variable_name, section::Section};
 
 /// Which variables of the environment may be sent where: `server.secrets`. Without it any may be sent anywhere.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SecretRules(Option<Arc<BTreeMap<String, Vec<Origin>>>>);
+pub struct SecretRules(Option<Arc<BTreeMap<String, Vec<Origin>>>>);
 
 /// The tokens of Navarch itself, which are sent to nobody: whoever may change the configuration would have them.
-pub(crate) const OWN_TOKENS: [&str; 4] = [
+pub const OWN_TOKENS: [&str; 4] = [
     "NAVARCH_AUTH_TOKEN",
     "NAVARCH_AGENT_TOKEN",
     "NAVARCH_AUTH_TOKEN_OLD",
@@ -85,7 +85,7 @@ impl SecretRules {
     }
 
     /// The same for a cloud, by the credentials that its type goes by. At its usual address it may have its usual ones.
-    pub(crate) fn check_provider(&self, spec: &ProviderSpec) -> Result<(), String> {
+    pub fn check_provider(&self, spec: &ProviderSpec) -> Result<(), String> {
         let (variable, url) = match (spec.r#type.as_str(), spec.api_key_env.as_str()) {
             ("lambda", "") => ("LAMBDA_API_KEY", spec.url.as_str()),
             ("lambda", named) if spec.url.is_empty() => (named, "https://cloud.lambda.ai"),
@@ -99,7 +99,7 @@ impl SecretRules {
     }
 
     /// The same for a workload system: each `${VARIABLE}` in its headers is sent to all of its urls.
-    pub(crate) fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
+    pub fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
         if let Some(slurm) = &spec.slurm {
             // Tokens that a key file signs go by the name that Slurm has for them.
             let variable = if slurm.token_env.is_empty() { "SLURM_JWT" } else { &slurm.token_env };
@@ -120,7 +120,7 @@ impl SecretRules {
     }
 
     /// The same for notifications. `secret_url` is the value of `url_env`, which no message shows.
-    pub(crate) fn check_notifications(
+    pub fn check_notifications(
         &self,
         spec: &NotificationsSpec,
         secret_url: Option<&str>,
@@ -137,7 +137,7 @@ impl SecretRules {
     }
 
     /// The same for a Prometheus server.
-    pub(crate) fn check_prometheus(&self, spec: &PrometheusSpec) -> Result<(), String> {
+    pub fn check_prometheus(&self, spec: &PrometheusSpec) -> Result<(), String> {
         self.check(&spec.token_env, &spec.url)?;
         self.check(&spec.password_env, &spec.url)
     }
@@ -164,7 +164,7 @@ impl SecretRules {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{load::parse_whole, mistakes_test::refusal};
+    use crate::{load::parse_whole, mistakes_test::refusal};
 
     fn rules(text: &str) -> SecretRules {
         parse_whole(text, "f.yaml").unwrap().1.secrets

@@ -11,18 +11,18 @@ const MAX_ENTRIES: usize = 10_000;
 
 /// A map of the file under reading. Its getters answer `None` for a key that is absent, null or
 /// wrong; what is wrong goes to the report, so that reading goes on and finds the rest.
-pub(crate) struct Section<'a> {
-    pub(crate) report: &'a Report,
+pub struct Section<'a> {
+    pub report: &'a Report,
     /// The keys that lead here, such as `pools.training`; empty at the top.
-    pub(crate) path: String,
+    pub path: String,
     /// Where to point when something is missing here.
-    pub(crate) at: Range<usize>,
+    pub at: Range<usize>,
     entries: Vec<&'a Entry>,
 }
 
 impl<'a> Section<'a> {
     /// Opens a map all of whose keys are known. A null is an empty map.
-    pub(crate) fn open(
+    pub fn open(
         report: &'a Report,
         path: String,
         place: (Range<usize>, &'a Node),
@@ -38,7 +38,7 @@ impl<'a> Section<'a> {
     }
 
     /// Opens a map whose keys are names that the file's author chose.
-    pub(crate) fn open_free(
+    pub fn open_free(
         report: &'a Report,
         path: String,
         (at, node): (Range<usize>, &'a Node),
@@ -88,7 +88,7 @@ impl<'a> Section<'a> {
     }
 
     /// The full name of a key here.
-    pub(crate) fn key(&self, key: &str) -> String {
+    pub fn key(&self, key: &str) -> String {
         match self.path.is_empty() {
             true => shown(key),
             false => format!("{}.{}", self.path, shown(key)),
@@ -96,23 +96,23 @@ impl<'a> Section<'a> {
     }
 
     /// All entries, in the file's order.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = &'a Entry> + '_ {
+    pub fn entries(&self) -> impl Iterator<Item = &'a Entry> + '_ {
         self.entries.iter().copied()
     }
 
     /// Whether the key is there with a value.
-    pub(crate) fn has(&self, key: &str) -> bool {
+    pub fn has(&self, key: &str) -> bool {
         self.entry(key).is_some()
     }
 
     /// The entry of a key that has a value.
-    pub(crate) fn entry(&self, key: &str) -> Option<&'a Entry> {
+    pub fn entry(&self, key: &str) -> Option<&'a Entry> {
         let found = self.entries.iter().find(|entry| entry.key == key);
         found.copied().filter(|entry| !matches!(entry.node.value, Value::Null))
     }
 
     /// Reports a problem with the key's value, or with the section where the key is absent.
-    pub(crate) fn problem(&self, key: &str, message: impl Into<String>) {
+    pub fn problem(&self, key: &str, message: impl Into<String>) {
         self.report.problem(&self.key(key), self.span_of(key), message);
     }
 
@@ -130,7 +130,7 @@ impl<'a> Section<'a> {
     }
 
     /// Reports that a key must be given.
-    pub(crate) fn missing(&self, key: &str, example: &str) {
+    pub fn missing(&self, key: &str, example: &str) {
         let message = format!("missing; write for example `{key}: {example}`");
         self.report.problem(&self.key(key), self.at.clone(), message);
     }
@@ -142,20 +142,20 @@ impl<'a> Section<'a> {
     }
 
     /// The map under a key, its keys known; `None` if the key is absent or null.
-    pub(crate) fn section(&self, key: &str, known: &[&str]) -> Option<Section<'a>> {
+    pub fn section(&self, key: &str, known: &[&str]) -> Option<Section<'a>> {
         let entry = self.entry(key)?;
         let place = (entry.key_span.clone(), &entry.node);
         Section::open(self.report, self.key(key), place, known)
     }
 
     /// The map under a key, its keys free.
-    pub(crate) fn free_section(&self, key: &str) -> Option<Section<'a>> {
+    pub fn free_section(&self, key: &str) -> Option<Section<'a>> {
         let entry = self.entry(key)?;
         Section::open_free(self.report, self.key(key), (entry.key_span.clone(), &entry.node))
     }
 
     /// The maps in the list under a key.
-    pub(crate) fn sections(&self, key: &str, known: &[&str]) -> Vec<Section<'a>> {
+    pub fn sections(&self, key: &str, known: &[&str]) -> Vec<Section<'a>> {
         let open = |(path, node): (String, &'a Node)| {
             Section::open(self.report, path, (self.first_key(key, node), node), known)
         };

@@ -14,9 +14,9 @@ pub(crate) const VARIABLES: [&str; 6] =
 
 /// Why a template cannot be used, and the byte at which the wrong part begins.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TemplateError {
+pub struct TemplateError {
     at: usize,
-    pub(crate) message: String,
+    pub message: String,
 }
 
 /// A part of a template.
@@ -27,10 +27,7 @@ enum Part<'a> {
 }
 
 /// The command of `template`. What `value` says of a variable is quoted for the shell where it has to be.
-pub(crate) fn render(
-    template: &str,
-    value: impl Fn(&str) -> String,
-) -> Result<String, TemplateError> {
+pub fn render(template: &str, value: impl Fn(&str) -> String) -> Result<String, TemplateError> {
     let parts = parts(template)?;
     let text = |part| match part {
         Part::Text(text) => text,
@@ -40,7 +37,7 @@ pub(crate) fn render(
 }
 
 /// `text` as one word of a POSIX shell.
-pub(crate) fn quoted(text: &str) -> String {
+pub fn quoted(text: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "_@%+=:,./-".contains(letter);
     if !text.is_empty() && text.chars().all(plain) {
         return text.to_owned();

@@ -73,7 +73,7 @@ mod tests {
             let text = format!(
                 "providers: {{c: {{type: fake}}}}\npools:\n  a: {{{pool}: h100-8x, spares: 1}}\n  b: {{{pool}: {keys}}}\n"
             );
-            crate::config::parse(&text, "fleet.yaml").map(drop).map_err(|error| error.to_string())
+            crate::parse(&text, "fleet.yaml").map(drop).map_err(|error| error.to_string())
         };
         assert_eq!(read("h100-8x, spares_from: a"), Ok(()));
         for (keys, expected) in [

@@ -103,7 +103,7 @@ pub(super) fn told(hosts: &[StaticHost]) -> Vec<(String, String)> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::{diff, mistakes_test::refusal, parse};
+    use crate::{diff, mistakes_test::refusal, parse};
 
     fn rack(hosts: &str) -> String {
         format!("providers: {{rack: {{type: static, hosts: [{hosts}]}}}}")

@@ -13,21 +13,21 @@ use super::{
 const MAX_TEXT: usize = 4_096;
 /// Whether a duration may be zero.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Zero {
+pub enum Zero {
     Allowed,
     Refused,
 }
 
 impl<'a> Section<'a> {
     /// One line of text. Numbers and booleans count as the text they are written as.
-    pub(crate) fn text(&self, key: &str) -> Option<String> {
+    pub fn text(&self, key: &str) -> Option<String> {
         let entry = self.entry(key)?;
         let text = self.text_of(&self.key(key), &entry.node)?;
         Some(text.to_owned())
     }
 
     /// A text that may not be left out or empty.
-    pub(crate) fn required_text(&self, key: &str, example: &str) -> Option<String> {
+    pub fn required_text(&self, key: &str, example: &str) -> Option<String> {
         match self.has(key) {
             true => {
                 let text = self.text(key)?;
@@ -45,7 +45,7 @@ impl<'a> Section<'a> {
     }
 
     /// A text out of a fixed list.
-    pub(crate) fn choice(&self, key: &str, choices: &[&str]) -> Option<String> {
+    pub fn choice(&self, key: &str, choices: &[&str]) -> Option<String> {
         let text = self.text(key)?;
         if choices.contains(&text.as_str()) {
             return Some(text);
@@ -78,7 +78,7 @@ impl<'a> Section<'a> {
     }
 
     /// A whole number within a range.
-    pub(crate) fn whole(&self, key: &str, range: RangeInclusive<u32>) -> Option<u32> {
+    pub fn whole(&self, key: &str, range: RangeInclusive<u32>) -> Option<u32> {
         self.integer(key, i64::from(*range.start())..=i64::from(*range.end()))
             .and_then(|number| u32::try_from(number).ok())
     }
@@ -112,7 +112,7 @@ impl<'a> Section<'a> {
     }
 
     /// A number within a range.
-    pub(crate) fn number(&self, key: &str, range: RangeInclusive<f64>) -> Option<f64> {
+    pub fn number(&self, key: &str, range: RangeInclusive<f64>) -> Option<f64> {
         let entry = self.entry(key)?;
         let number = match entry.node.value {
             #[allow(clippy::cast_precision_loss, reason = "the range is far below 2^52")]
@@ -133,7 +133,7 @@ impl<'a> Section<'a> {
     }
 
     /// `true` or `false`.
-    pub(crate) fn flag(&self, key: &str) -> Option<bool> {
+    pub fn flag(&self, key: &str) -> Option<bool> {
         let entry = self.entry(key)?;
         if let Value::Scalar { kind: Kind::Flag(flag), .. } = entry.node.value {
             return Some(flag);
@@ -143,7 +143,7 @@ impl<'a> Section<'a> {
     }
 
     /// A Go-style duration in milliseconds; zero only where it means something.
-    pub(crate) fn duration_ms(&self, key: &str, zero: Zero) -> Option<u64> {
+    pub fn duration_ms(&self, key: &str, zero: Zero) -> Option<u64> {
         let entry = self.entry(key)?;
         let Value::Scalar { text, .. } = &entry.node.value else {
             self.wrong(key, "a duration such as `30s`");
@@ -163,7 +163,7 @@ impl<'a> Section<'a> {
     }
 
     /// The single-line texts in the list under a key.
-    pub(crate) fn texts(&self, key: &str) -> Option<Vec<String>> {
+    pub fn texts(&self, key: &str) -> Option<Vec<String>> {
         self.entry(key)?;
         let items = self.items(key);
         let texts = items.iter().filter_map(|(path, node)| self.text_of(path, node));
@@ -171,7 +171,7 @@ impl<'a> Section<'a> {
     }
 
     /// A text that may have several lines, and where it stands.
-    pub(crate) fn long_text(&self, key: &str, limit: usize) -> Option<(String, Range<usize>)> {
+    pub fn long_text(&self, key: &str, limit: usize) -> Option<(String, Range<usize>)> {
         let entry = self.entry(key)?;
         let text = self.long_text_of(&self.key(key), &entry.node, limit)?;
         Some((text.to_owned(), entry.node.span.clone()))

@@ -7,12 +7,12 @@ use super::{
 };
 
 /// The type of a provider that is simulated.
-pub(crate) const FAKE: &str = "fake";
+pub const FAKE: &str = "fake";
 
 /// A YAML value that can be changed and written again. Scalars keep the text they were written as, so that
 /// `1.10` stays `1.10`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Yaml {
+pub enum Yaml {
     /// No value.
     Null,
     /// A scalar as it is written, quoted where it must be.
@@ -25,7 +25,7 @@ pub(crate) enum Yaml {
 
 impl Yaml {
     /// Reads a file's text; `name` is for messages.
-    pub(crate) fn read(text: &str, name: &str) -> Result<Self, ConfigError> {
+    pub fn read(text: &str, name: &str) -> Result<Self, ConfigError> {
         let report = Report::new(name, text);
         let document = parse_document(&report, text);
         report.finish()?;
@@ -33,17 +33,17 @@ impl Yaml {
     }
 
     /// A text.
-    pub(crate) fn text(text: impl AsRef<str>) -> Self {
+    pub fn text(text: impl AsRef<str>) -> Self {
         Self::Scalar(quoted(text.as_ref()))
     }
 
     /// A map.
-    pub(crate) fn map<const N: usize>(entries: [(&str, Self); N]) -> Self {
+    pub fn map<const N: usize>(entries: [(&str, Self); N]) -> Self {
         Self::Map(entries.map(|(key, value)| (key.to_owned(), value)).into())
     }
 
     /// The value of a key; `None` where this is no map or has no such key.
-    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
+    pub fn get(&self, key: &str) -> Option<&Self> {
         match self {
             Self::Map(entries) => {
                 entries.iter().find(|(name, _)| name == key).map(|(_, value)| value)
@@ -53,7 +53,7 @@ impl Yaml {
     }
 
     /// The map under a key, made where there is none.
-    pub(crate) fn map_mut(&mut self, key: &str) -> &mut Self {
+    pub fn map_mut(&mut self, key: &str) -> &mut Self {
         if !matches!(self.get(key), Some(Self::Map(_))) {
             self.set(key, Self::Map(Vec::new()));
         }
@@ -63,7 +63,7 @@ impl Yaml {
     }
 
     /// Sets a key; what is no map becomes one.
-    pub(crate) fn set(&mut self, key: &str, value: Self) {
+    pub fn set(&mut self, key: &str, value: Self) {
         let entries = self.entries_mut();
         match entries.iter_mut().find(|(name, _)| name == key) {
             Some((_, old)) => *old = value,
@@ -72,12 +72,12 @@ impl Yaml {
     }
 
     /// Removes a key.
-    pub(crate) fn remove(&mut self, key: &str) {
+    pub fn remove(&mut self, key: &str) {
         self.entries_mut().retain(|(name, _)| name != key);
     }
 
     /// The entries; what is no map becomes an empty one.
-    pub(crate) fn entries_mut(&mut self) -> &mut Vec<(String, Self)> {
+    pub fn entries_mut(&mut self) -> &mut Vec<(String, Self)> {
         if !matches!(self, Self::Map(_)) {
             *self = Self::Map(Vec::new());
         }
@@ -89,7 +89,7 @@ impl Yaml {
 
     /// Puts the fake cloud at `url(name)` in the place of each provider of type `fake`, where there is one of that
     /// name.
-    pub(crate) fn serve_fake_providers(&mut self, url: impl Fn(&str) -> Option<String>) {
+    pub fn serve_fake_providers(&mut self, url: impl Fn(&str) -> Option<String>) {
         let fake = Self::text(FAKE);
         for (name, provider) in self.map_mut("providers").entries_mut() {
             let Some(url) = url(name).filter(|_| provider.get("type") == Some(&fake)) else {
@@ -104,7 +104,7 @@ impl Yaml {
     }
 
     /// The text of a file.
-    pub(crate) fn write(&self) -> String {
+    pub fn write(&self) -> String {
         let mut text = String::new();
         self.write_block(0, &mut text);
         text

@@ -1,19 +1,18 @@
 use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_config::BackupConfig;
 use navarch_fleet::{FleetState, required_level};
 use navarch_host::{Clock, Spawner};
 use navarch_proto::fleet::{RecordBackup, proposal::Kind};
-use tokio_util::sync::CancellationToken;
-
-use crate::{
+use navarch_store::{
     backup::{
         BackupDirectory, BackupError, BackupName, Outcomes, Owner, SnapshotSource, pause_after,
         run_command, slot_ms,
     },
-    config::BackupConfig,
     leader::{Controller, LeaderSession, Report},
 };
+use tokio_util::sync::CancellationToken;
 
 const NAME: &str = "backup";
 /// How long it may take to save and check a file; a disk that has not answered by then will hardly do so.
@@ -25,18 +24,18 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 
 /// What backups are made with.
 #[derive(Clone)]
-pub(crate) struct BackupParts {
-    pub(crate) config: BackupConfig,
+pub struct BackupParts {
+    pub config: BackupConfig,
     /// This replica.
-    pub(crate) owner: Owner,
-    pub(crate) source: Arc<dyn SnapshotSource>,
+    pub owner: Owner,
+    pub source: Arc<dyn SnapshotSource>,
     /// Starts the threads that write.
-    pub(crate) spawner: Arc<dyn Spawner>,
-    pub(crate) outcomes: Arc<Outcomes>,
+    pub spawner: Arc<dyn Spawner>,
+    pub outcomes: Arc<Outcomes>,
 }
 
 /// Saves a snapshot of the group in each slot of the schedule.
-pub(crate) struct Backups {
+pub struct Backups {
     parts: BackupParts,
     directory: BackupDirectory,
     /// The newest backup that lies in the directory, once somebody has looked.
@@ -94,7 +93,7 @@ impl Situation {
 }
 
 impl Backups {
-    pub(crate) fn new(parts: BackupParts) -> Self {
+    pub fn new(parts: BackupParts) -> Self {
         parts.outcomes.open_session();
         let directory = BackupDirectory::new(&parts.config);
         Self { parts, directory, found_ms: None, waiting: None }

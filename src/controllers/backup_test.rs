@@ -4,17 +4,17 @@ use futures::{StreamExt as _, stream};
 use navarch_cluster::ExportError;
 use navarch_host::{Instant, SystemSpawner};
 use navarch_proto::fleet::SetLevel;
-use tempfile::TempDir;
-
-use super::*;
-use crate::{
+use navarch_store::{
+    FleetStore,
     backup::{
         Chunks,
         testing::{chunks_of, files, snapshot_of},
     },
-    controllers::testing::{TestFleet, pool},
-    store::FleetStore,
 };
+use tempfile::TempDir;
+
+use super::*;
+use crate::testing::{TestFleet, pool};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR_MS: u64 = 3_600_000;
@@ -134,7 +134,7 @@ async fn each_slot_has_one_file_that_reads_back() {
     // The clock of tests begins at 22:13:20.
     assert_eq!(bench.files(), ["navarch-20231114T221320Z-r1-cluster1.snapshot"]);
     let last = bench.parts.outcomes.last().unwrap();
-    let (saved, fleet) = crate::store::read_saved(last.path.as_ref()).unwrap();
+    let (saved, fleet) = navarch_store::read_saved(last.path.as_ref()).unwrap();
     assert_eq!(fleet.hash(), bench.world.fleet().hash());
     assert_eq!((saved.info().last_index, saved.info().bytes), (last.log_index, last.bytes));
     assert_eq!(last.slot_ms, last.taken_ms - 800_000);

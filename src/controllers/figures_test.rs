@@ -8,16 +8,16 @@ use navarch_proto::fleet::{
     Autoscaling, CordonNode, DrainNode, PoolSpec, Predictive, Queue, RecordPoolMetrics,
     autoscaling::Strategy, proposal::Kind,
 };
+use navarch_scaling::{
+    Autoscalers, Needs, Sample,
+    metrics_source::{Heartbeats, MetricsQuery, MetricsSource},
+};
 
-use crate::controllers::{
+use crate::{
     breaker::digest::Digest,
     provisioning::provisioning_delay::{DEFAULT_DELAY_MS, provisioning_delay_ms},
     scaling::autoscaler::Autoscaler,
     testing::{TestFleet, pool},
-};
-use crate::{
-    metrics_source::{Heartbeats, MetricsQuery, MetricsSource},
-    scaling::{Autoscalers, Needs, Sample},
 };
 
 fn scaled(strategy: Strategy, min: u32, max: u32) -> PoolSpec {
@@ -92,7 +92,7 @@ fn look(heartbeats: &Heartbeats, fleet: &FleetState, now_ms: u64) -> (Option<f64
     let question = MetricsQuery { fleet, pool, needs, now_ms };
     let figures = heartbeats.figures(question).now_or_never().unwrap();
     let utilization = match figures.utilization {
-        crate::metrics_source::MetricValue::Known(reading) => Some(reading.value),
+        navarch_scaling::metrics_source::MetricValue::Known(reading) => Some(reading.value),
         _ => None,
     };
     (utilization, figures.history)

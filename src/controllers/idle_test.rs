@@ -1,12 +1,13 @@
 use allocation_counter::measure;
 use futures::FutureExt as _;
+use navarch_notify::Observers;
 use navarch_proto::fleet::PoolSpec;
+use navarch_scaling::Autoscalers;
 
-use crate::controllers::{
+use crate::{
     ControllerParts, all,
     testing::{TestFleet, pool},
 };
-use crate::{notify::Observers, scaling::Autoscalers};
 
 /// Allocations of one pass of each controller, over a fleet with so many pools that have nothing to do.
 fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
@@ -27,7 +28,7 @@ fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
             world.reconcile(&mut **controller);
         }
     }
-    let pass = |controller: &mut Box<dyn crate::leader::Controller>| {
+    let pass = |controller: &mut Box<dyn navarch_store::leader::Controller>| {
         let leader = world.leader(controller.name());
         let counted = measure(|| {
             let report = controller.reconcile(&leader).now_or_never();

@@ -3,12 +3,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, HIGHEST_LEVEL};
 use navarch_proto::fleet::{SetLevel, proposal::Kind};
-
-use crate::{
-    controllers::periods::BUSY_PERIOD,
+use navarch_store::{
+    NextLevel,
     leader::{Controller, LeaderSession, Report},
-    store::NextLevel,
 };
+
+use crate::periods::BUSY_PERIOD;
 
 const NAME: &str = "level";
 /// How often the replicas are asked while the group is below the level of this build.
@@ -18,7 +18,7 @@ const SETTLED_PERIOD: Duration = Duration::from_hours(1);
 
 /// Raises the level of the group once every replica has run a build that knows the next one for a day, unless an
 /// operator holds it.
-pub(in crate::controllers) struct Level;
+pub(crate) struct Level;
 
 #[async_trait]
 impl Controller for Level {

@@ -1,8 +1,7 @@
 use std::time::Duration;
 
 use navarch_proto::fleet::Settings;
-
-use crate::liveness::interval_hint_ms;
+use navarch_store::liveness::interval_hint_ms;
 
 /// How long a drain of ours may take, in milliseconds: one hour.
 pub(super) const DRAIN_DEADLINE_MS: u64 = 3_600_000;

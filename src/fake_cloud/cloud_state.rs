@@ -5,6 +5,14 @@ use std::{
 };
 
 use navarch_host::{Clock, Spawner};
+use navarch_provider::{
+    InstanceType, Machine,
+    fake::{
+        AgentBooter, CloudFault, Filter, MachineHost, MachineIds, Ordered, Page, Refusal,
+        SimulatedCloud, Terminated,
+    },
+    timestamp::millis,
+};
 use serde::Deserialize;
 use tokio_util::sync::CancellationToken;
 
@@ -14,14 +22,6 @@ use super::{
     audit_log::{AuditLogClosed, AuditLogFile, AuditLogWriter, Change, Effect},
     faults::{FaultPlan, Hit, Operation},
     inner::{Asked, Inner, Note, agent_note},
-};
-use crate::provider::{
-    InstanceType, Machine,
-    fake::{
-        AgentBooter, CloudFault, Filter, MachineHost, MachineIds, Ordered, Page, Refusal,
-        SimulatedCloud, Terminated,
-    },
-    timestamp::millis,
 };
 
 /// How a machine is killed.

@@ -1,11 +1,12 @@
 use std::sync::{Arc, Weak};
 
+use navarch_provider::fake::CloudFault;
+
 use super::{
     audit_log::AuditLogClosed,
     cloud_state::{CloudState, Kill},
     inner::Asked,
 };
-use crate::provider::fake::CloudFault;
 
 /// The levers of a fake cloud that runs in this process: what `/v1/admin` offers, and droughts. They keep nothing
 /// alive: once the cloud has stopped, they answer that its ledger is closed.

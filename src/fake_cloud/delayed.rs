@@ -1,11 +1,12 @@
 use std::{sync::Arc, time::Duration};
 
+use navarch_provider::timestamp::millis;
+
 use super::{
     audit_log::{AuditLogClosed, Change},
     cloud_state::CloudState,
     inner::{Asked, Delayed, Note},
 };
-use crate::provider::timestamp::millis;
 
 /// Delayed orders that wait to take effect; further ones take effect at once.
 const DELAYED_LIMIT: usize = 10_000;

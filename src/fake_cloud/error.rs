@@ -1,6 +1,6 @@
 use std::{io, path::PathBuf};
 
-use crate::client::ClientError;
+use navarch_client::ClientError;
 
 /// Why a fake cloud cannot start, or had to stop.
 #[derive(Debug, thiserror::Error)]

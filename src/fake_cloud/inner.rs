@@ -1,12 +1,12 @@
 use std::collections::{BTreeMap, HashSet};
 
 use navarch_host::Clock;
+use navarch_provider::fake::{CloudOptions, MachineIds, SimulatedCloud};
 
 use super::{
     audit_log::{AuditLogEntry, Change, Effect, Line},
     faults::Faults,
 };
-use crate::provider::fake::{CloudOptions, MachineIds, SimulatedCloud};
 
 /// Who asked, and for what, as the ledger shows it.
 #[derive(Clone, Debug, Default)]

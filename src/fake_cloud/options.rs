@@ -1,9 +1,9 @@
 use std::{path::PathBuf, sync::Arc};
 
+use navarch_provider::fake::CloudOptions;
 use secrecy::SecretString;
 
 use super::{agents::AgentOptions, watcher::Watcher};
-use crate::provider::fake::CloudOptions;
 
 /// What it takes to start a fake cloud.
 #[derive(Clone, Debug)]

@@ -1,6 +1,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use navarch_host::{Clock, Spawner};
+use navarch_provider::fake::{AgentBooter, NoAgents};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
     dialects::Dialect,
     http::{Listener, Service, router},
 };
-use crate::provider::fake::{AgentBooter, NoAgents};
 
 /// How long a stop waits for the ledger's thread to end, so that the file is free for the next one.
 const CLOSE_LIMIT: Duration = Duration::from_secs(5);

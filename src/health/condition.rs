@@ -1,7 +1,7 @@
 use cel::{Env, Program};
+use navarch_config::Report;
 
 use super::{file::RuleText, patterns::Patterns, place, references, verdict::one_line};
-use crate::config::Report;
 
 /// Mistakes told for one condition; a parser that has lost its way invents more.
 const MAX_TOLD: usize = 3;

@@ -1,8 +1,7 @@
 use std::io;
 
 use miette::{Diagnostic, LabeledSpan, SourceCode};
-
-use crate::config::Problems;
+use navarch_config::Problems;
 
 /// Why a health policy is refused.
 #[derive(Debug, thiserror::Error)]

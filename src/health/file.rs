@@ -1,9 +1,9 @@
 use std::ops::Range;
 
+use navarch_config::{Report, Section, parse_document};
 use navarch_proto::api::HealthStatus;
 
 use super::xid::{Action, XidActions};
-use crate::config::{Report, Section, parse_document};
 
 /// Bytes of a policy file.
 const MAX_FILE: usize = 64 * 1024;

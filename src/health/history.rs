@@ -10,9 +10,9 @@ use navarch_fleet::{
     limits::{MAX_KIND_HISTORY, RETAIN_HISTORY_MS},
 };
 use navarch_proto::api::{HealthEvent, HealthEventType};
+use navarch_reports::REPEAT_OF;
 
 use super::history_query::{HistoryFunction, HistoryQuery, VARIABLE};
-use crate::agent::REPEAT_OF;
 
 /// What a report is judged after.
 #[derive(Clone, Copy, Debug, Default)]

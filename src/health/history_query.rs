@@ -5,11 +5,11 @@ use cel::{
     common::ast::{CallExpr, Expr, IdedExpr, LiteralValue},
     parser::{Macro, MacroExprHelper},
 };
+use navarch_config::{format_millis, nearest, parse_duration};
 use navarch_fleet::limits::RETAIN_HISTORY_MS;
 use navarch_proto::api::HealthEventType;
 
 use super::event::{KINDS, type_name};
-use crate::config::{format_millis, nearest, parse_duration};
 
 /// Under this name and its number a condition's look is a variable; nobody can write such a name.
 pub(super) const VARIABLE: &str = "@history";

@@ -3,6 +3,7 @@ use navarch_proto::{
     api::{HealthEvent, HealthStatus, ReportHealthRequest},
     fleet::HealthFinding,
 };
+use navarch_reports::dcgm::upgrade_dcgm_event;
 
 use super::{
     JudgeError, Past, Verdict, bounds,
@@ -12,7 +13,6 @@ use super::{
     rule::Rules,
     verdict::{severity, worse},
 };
-use crate::agent::upgrade_dcgm_event;
 
 /// The judging of one report, event by event, so that whoever judges can let others have their turn in between.
 pub(super) struct Judging<'a> {

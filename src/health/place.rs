@@ -1,6 +1,6 @@
 use std::ops::Range;
 
-use crate::config::Report;
+use navarch_config::Report;
 
 /// The place in the file of a place in a condition, given as line and column, both counted from 1.
 /// YAML may have indented, folded or quoted the condition; where its line cannot be found again,

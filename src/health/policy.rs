@@ -1,5 +1,6 @@
 use std::{fmt, sync::Arc};
 
+use navarch_config::Report;
 use navarch_host::with_deep_stack;
 use navarch_proto::api::ReportHealthRequest;
 
@@ -15,7 +16,6 @@ use super::{
     verdict::Verdict,
     xid::XidActions,
 };
-use crate::config::Report;
 
 /// The policy that holds where none is configured.
 const BUILT_IN: &str = include_str!("built_in.yaml");
@@ -123,7 +123,8 @@ impl Policy {
     }
 
     /// Why replicas of 0.1.0 refuse the file, if they do.
-    pub(crate) fn for_first_release(&self) -> Result<(), &'static str> {
+    #[doc(hidden)]
+    pub fn for_first_release(&self) -> Result<(), &'static str> {
         self.for_first_release
     }
 

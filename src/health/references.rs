@@ -199,7 +199,7 @@ impl<'a> Checker<'a> {
 
     fn field(&mut self, id: u64, field: &str) {
         if !FIELDS.contains(&field) {
-            let hint = match crate::config::nearest(field, &FIELDS) {
+            let hint = match navarch_config::nearest(field, &FIELDS) {
                 Some(near) => format!("did you mean `event.{near}`?"),
                 None => format!("an event has {}", FIELDS.join(", ")),
             };
@@ -211,7 +211,7 @@ impl<'a> Checker<'a> {
         let name = call.func_name.as_str();
         let known = FUNCTIONS.contains(&name) || OPERATORS.contains(&name);
         if !known && name != operators::NOT_STRICTLY_FALSE {
-            let hint = match crate::config::nearest(name, &FUNCTIONS) {
+            let hint = match navarch_config::nearest(name, &FUNCTIONS) {
                 Some(near) => format!("did you mean `{near}`?"),
                 None => format!("known are {}", FUNCTIONS.join(", ")),
             };

@@ -124,7 +124,7 @@ pub struct ShadowedRule {
 }
 
 /// How people call a status.
-pub(crate) fn status_word(status: HealthStatus) -> &'static str {
+pub fn status_word(status: HealthStatus) -> &'static str {
     match status {
         HealthStatus::Unknown => "unknown",
         HealthStatus::Healthy => "healthy",

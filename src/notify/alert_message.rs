@@ -1,19 +1,19 @@
+use navarch_config::AlertTemplate;
 use navarch_host::Environment;
 use serde_json::Value;
 
 use super::{NotifyError, headers::fill_in};
-use crate::config::AlertTemplate;
 
 /// What one webhook call tells.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct AlertMessage {
-    pub(crate) key: String,
-    pub(crate) is_resolved: bool,
-    pub(crate) subject: String,
-    pub(crate) text: String,
+pub struct AlertMessage {
+    pub key: String,
+    pub is_resolved: bool,
+    pub subject: String,
+    pub text: String,
     /// RFC 3339.
-    pub(crate) since: String,
-    pub(crate) cluster: String,
+    pub since: String,
+    pub cluster: String,
 }
 
 impl AlertMessage {

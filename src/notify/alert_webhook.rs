@@ -1,17 +1,15 @@
 use std::time::Duration;
 
+use navarch_config::AlertTemplate;
 use navarch_host::{Clock, Environment};
+use navarch_outbound::Trust;
 use navarch_proto::fleet::NotificationsSpec;
 use reqwest::{Client, Url};
 
 use super::{NotifyError, alert_message::AlertMessage, exchange::exchange, headers::expand};
-use crate::{
-    config::AlertTemplate,
-    outbound::{self, Trust},
-};
 
 /// Whoever is told of what wants a person.
-pub(crate) struct AlertWebhook {
+pub struct AlertWebhook {
     spec: NotificationsSpec,
     template: AlertTemplate,
     client: Client,
@@ -25,13 +23,14 @@ impl AlertWebhook {
     /// # Errors
     ///
     /// A specification that cannot work here.
-    pub(crate) fn new(
+    pub fn new(
         spec: NotificationsSpec,
         clock: Clock,
         environment: Environment,
     ) -> Result<Self, NotifyError> {
         let trust = if spec.url.starts_with("http:") { Trust::Plaintext } else { Trust::System };
-        let client = outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust);
+        let client =
+            navarch_outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust);
         Ok(Self {
             template: AlertTemplate::read(&spec.template).map_err(NotifyError::Failed)?,
             client: client.map_err(|why| NotifyError::Failed(format!("HTTP client: {why}")))?,
@@ -42,7 +41,7 @@ impl AlertWebhook {
     }
 
     /// Tells it, once.
-    pub(crate) async fn tell(&self, message: &AlertMessage) -> Result<(), NotifyError> {
+    pub async fn tell(&self, message: &AlertMessage) -> Result<(), NotifyError> {
         let body = message.fill(&self.template, &self.environment)?;
         let headers = expand(&self.spec.headers, &self.environment)?;
         let request = self.client.post(self.url()?).headers(headers).json(&body);

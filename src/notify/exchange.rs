@@ -1,11 +1,11 @@
 use std::time::Duration;
 
 use navarch_host::Clock;
+use navarch_outbound::{Body, causes, read_body};
 use reqwest::{RequestBuilder, Response, StatusCode, header::LOCATION};
 use serde::Deserialize;
 
 use super::NotifyError;
-use crate::outbound::{Body, causes, read_body};
 
 /// Answers longer than this are not read on, in bytes.
 const ANSWER_LIMIT: usize = 64 * 1024;

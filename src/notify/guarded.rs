@@ -50,7 +50,7 @@ mod tests {
     use navarch_proto::fleet::NotifierSpec;
 
     use super::*;
-    use crate::notify::Channels;
+    use crate::Channels;
 
     struct Breaks;
 

@@ -14,12 +14,12 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const SLURM_USER: &str = "root";
 
 /// Whether `spec` names a scheduler that is asked for its nodes and its work, and not only told.
-pub(crate) fn is_scheduler(spec: &NotifierSpec) -> bool {
+pub fn is_scheduler(spec: &NotifierSpec) -> bool {
     spec.slurm.is_some() || spec.kubernetes.is_some()
 }
 
 /// The scheduler that `spec` names. Connects to nothing yet.
-pub(crate) fn scheduler(
+pub fn scheduler(
     spec: &NotifierSpec,
     clock: &Clock,
     environment: &Environment,

@@ -2,6 +2,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use navarch_host::{Clock, Environment};
+use navarch_outbound::Trust;
 use reqwest::{Client, RequestBuilder, Url};
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,6 @@ use super::{
     exchange::{Answer, exchange, quote},
     headers::expand,
 };
-use crate::outbound::{self, Trust};
 
 /// What a [`Webhook`] is made of. An empty url: nobody to tell.
 pub struct WebhookParts {
@@ -182,6 +182,6 @@ fn rfc_3339(at_ms: u64) -> String {
 
 fn client(encrypted: bool) -> Result<Client, NotifyError> {
     let trust = if encrypted { Trust::System } else { Trust::Plaintext };
-    let made = outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust);
+    let made = navarch_outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust);
     made.map_err(|why| NotifyError::Failed(format!("HTTP client: {why}")))
 }

@@ -7,11 +7,11 @@ use super::ProviderError;
 
 /// How calls to providers ended, since this replica started.
 #[derive(Debug, Default)]
-pub(crate) struct CallCounts(Mutex<BTreeMap<(String, &'static str), u64>>);
+pub struct CallCounts(Mutex<BTreeMap<(String, &'static str), u64>>);
 
 impl CallCounts {
     /// Counts one.
-    pub(crate) fn note<T>(&self, provider: &str, answer: &Result<T, ProviderError>) {
+    pub fn note<T>(&self, provider: &str, answer: &Result<T, ProviderError>) {
         let result = match answer {
             Ok(_) => "ok",
             Err(ProviderError::Capacity(_)) => "capacity",
@@ -27,7 +27,7 @@ impl CallCounts {
     }
 
     /// By provider and result.
-    pub(crate) fn all(&self) -> BTreeMap<(String, &'static str), u64> {
+    pub fn all(&self) -> BTreeMap<(String, &'static str), u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -119,7 +119,8 @@ pub fn abstract_types() -> impl Iterator<Item = &'static AbstractType> {
 }
 
 /// That a cloud gives another GPU than an abstract type names; none: it does not.
-pub(crate) fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str> {
+#[doc(hidden)]
+pub fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str> {
     let is_l4 = kind == ProviderKind::Gcp && instance_type == "a10-1x";
     is_l4.then_some("Google Cloud has no A10: g2-standard-4 has an L4")
 }

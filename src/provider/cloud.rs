@@ -8,6 +8,8 @@ use std::{
 };
 
 use navarch_host::{Clock, Instant};
+use navarch_outbound::{Reply, exchange};
+use navarch_outbound::{Trust, client_on_socket};
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Client, Method, RequestBuilder, Url, header::USER_AGENT};
 
@@ -17,8 +19,6 @@ use super::{
     http::{DEFAULT_TIMEOUT, HttpOptions, HttpOptionsError},
     timestamp::millis,
 };
-use crate::outbound::{self, Trust, client_on_socket};
-use crate::outbound::{Reply, exchange};
 
 /// How long the listings of AWS and Google Cloud are taken to lag. The orphan sweep assumes the same.
 pub(super) const LISTING_LAG: Duration = Duration::from_secs(60);
@@ -59,7 +59,7 @@ impl CloudApi {
         trust: Trust,
         caller: (&str, &Clock),
     ) -> Result<Self, String> {
-        Self::over(outbound::client(caller.0, trust)?, url, caller)
+        Self::over(navarch_outbound::client(caller.0, trust)?, url, caller)
     }
 
     fn over(client: Client, url: &str, (caller, clock): (&str, &Clock)) -> Result<Self, String> {
@@ -144,7 +144,7 @@ impl<'a> CloudOptions<'a> {
 }
 
 /// Whether a provider is only watched: nothing is bought or ended there.
-pub(crate) fn observes(spec: &ProviderSpec) -> bool {
+pub fn observes(spec: &ProviderSpec) -> bool {
     spec.options.get("mode").is_some_and(|mode| mode == "observe")
 }
 

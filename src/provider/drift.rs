@@ -8,12 +8,12 @@ use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 use super::kind::AnyKind;
 
 /// The type that the pool wants there, as the file has it.
-pub(crate) fn wanted_type<'a>(pool: &'a PoolSpec, entry: &'a PoolProvider) -> &'a str {
+pub fn wanted_type<'a>(pool: &'a PoolSpec, entry: &'a PoolProvider) -> &'a str {
     if entry.instance_type.is_empty() { &pool.instance_type } else { &entry.instance_type }
 }
 
 /// The provider's own name of that type.
-pub(crate) fn instance_type<'a>(
+pub fn instance_type<'a>(
     pool: &'a PoolSpec,
     entry: &'a PoolProvider,
     spec: &ProviderSpec,
@@ -27,11 +27,7 @@ const SPOT: &str = ":spot";
 
 /// The types under which the pool's machines there are known, the one that is ordered next first: what is sold out on the spot market
 /// is to be had on demand. Of machines that are on demand by `on_demand_base` there are as many as `on_demand`.
-pub(crate) fn known_types(
-    entry: &PoolProvider,
-    instance_type: &str,
-    on_demand: u32,
-) -> Vec<String> {
+pub fn known_types(entry: &PoolProvider, instance_type: &str, on_demand: u32) -> Vec<String> {
     let plain = instance_type.to_owned();
     if entry.market != "spot" {
         return vec![plain];
@@ -45,7 +41,7 @@ pub(crate) fn known_types(
 }
 
 /// Whether a type is of the spot market.
-pub(crate) fn is_spot(known_type: &str) -> bool {
+pub fn is_spot(known_type: &str) -> bool {
     known_type.ends_with(SPOT)
 }
 
@@ -54,17 +50,17 @@ fn kind(spec: &ProviderSpec) -> Option<AnyKind> {
 }
 
 /// Whether `zone` may lie in `region` of that provider.
-pub(crate) fn is_zone_of(spec: &ProviderSpec, region: &str, zone: &str) -> bool {
+pub fn is_zone_of(spec: &ProviderSpec, region: &str, zone: &str) -> bool {
     kind(spec).is_none_or(|kind| kind.is_zone_of(region, zone))
 }
 
 /// Whether an order there has to name a zone, and the pool names none.
-pub(crate) fn lacks_zone(pool: &PoolSpec, spec: &ProviderSpec) -> bool {
+pub fn lacks_zone(pool: &PoolSpec, spec: &ProviderSpec) -> bool {
     pool.zones.is_empty() && kind(spec).is_some_and(AnyKind::needs_zone)
 }
 
 /// The regions that the pool may use there, in their order.
-pub(crate) fn regions<'a>(
+pub fn regions<'a>(
     pool: &'a PoolSpec,
     entry: &'a PoolProvider,
     spec: &'a ProviderSpec,
@@ -74,7 +70,7 @@ pub(crate) fn regions<'a>(
 }
 
 /// The machines of a pool that the configuration would not order any more: of another provider, type, region or zone.
-pub(crate) fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instance>> {
+pub fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instance>> {
     let ordered = pool.providers.iter().filter_map(|entry| {
         let spec = fleet.provider_spec(&entry.name)?;
         let types = known_types(entry, instance_type(pool, entry, spec).ok()?, 0);

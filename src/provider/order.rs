@@ -59,20 +59,20 @@ impl OrderSpec {
 
 /// An order with what later releases say beyond an [`OrderSpec`]: left out of the body where it says nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OrderTerms {
+pub struct OrderTerms {
     #[serde(flatten)]
-    pub(crate) spec: OrderSpec,
+    pub spec: OrderSpec,
     /// `spot`, `reserved`, `capacity-block` or `flex`; empty: on demand.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) market: String,
+    pub market: String,
     /// The provider's id of a reservation that the machine is to come from.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) reservation: String,
+    pub reservation: String,
 }
 
 impl OrderTerms {
     /// See [`OrderSpec::request_body`].
-    pub(crate) fn request_body(&self) -> Bytes {
+    pub fn request_body(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 

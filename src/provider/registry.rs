@@ -247,9 +247,7 @@ mod tests {
     use navarch_host::{FakeClock, SystemSpawner};
 
     use super::*;
-    use crate::provider::{
-        InstanceType, Machine, Order, ProviderError, Termination, fake::NoAgents,
-    };
+    use crate::{InstanceType, Machine, Order, ProviderError, Termination, fake::NoAgents};
 
     fn context(voters: usize) -> BuildContext {
         BuildContext {

@@ -5,12 +5,12 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, Serializer, de::Error as _};
 
 /// Whole milliseconds; durations of half a billion years and more are cut.
-pub(crate) fn millis(duration: Duration) -> u64 {
+pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// RFC 3339 with milliseconds, in UTC; times after the year 9999 are written as its last moment.
-pub(crate) fn format_ms(at_ms: u64) -> String {
+pub fn format_ms(at_ms: u64) -> String {
     let at = i64::try_from(at_ms)
         .ok()
         .and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok())
@@ -52,18 +52,19 @@ pub(crate) mod optional {
 }
 
 /// For `#[serde(with = "...")]` on a `u64`.
-pub(crate) mod required {
+#[doc(hidden)]
+pub mod required {
     use super::*;
 
     #[allow(
         clippy::trivially_copy_pass_by_ref,
         reason = "the signature that serde's `with` asks for"
     )]
-    pub(crate) fn serialize<S: Serializer>(at_ms: &u64, serializer: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<S: Serializer>(at_ms: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&format_ms(*at_ms))
     }
 
-    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
         let text = String::deserialize(deserializer)?;
         parse_ms(&text)
             .map_err(|error| D::Error::custom(format!("{text:?} is not an RFC 3339 time: {error}")))

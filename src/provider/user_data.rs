@@ -15,16 +15,16 @@ pub(super) const INSTALL_PATH: &str = "/etc/navarch/install-agent";
 
 /// Where machines find this group.
 #[derive(Clone)]
-pub(crate) struct GroupAddress {
+pub struct GroupAddress {
     /// Of the replicas, as clients reach them.
-    pub(crate) servers: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
+    pub servers: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
     /// The authority of their certificates, if it is not a public one.
-    pub(crate) ca: Arc<str>,
+    pub ca: Arc<str>,
 }
 
 /// How the machines of a pool get their agents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
+pub enum Delivery {
     /// By a cloud-config of ours.
     Agent,
     /// By the pool's own text.
@@ -35,7 +35,7 @@ pub(crate) enum Delivery {
 
 impl Delivery {
     /// As the pool says; else clouds with APIs of their own get a cloud-config, and adapters what they always got.
-    pub(crate) fn of(pool: &PoolSpec, provider: &ProviderSpec) -> Self {
+    pub fn of(pool: &PoolSpec, provider: &ProviderSpec) -> Self {
         let is_cloud = match provider.r#type.parse() {
             Ok(AnyKind::Early(kind)) => {
                 matches!(kind, ProviderKind::Lambda | ProviderKind::Gcp | ProviderKind::Aws)
@@ -52,7 +52,7 @@ impl Delivery {
     }
 
     /// Whether the machines bring a proof that they were bought: then nothing else admits them.
-    pub(crate) fn proves(self, pool: &PoolSpec) -> bool {
+    pub fn proves(self, pool: &PoolSpec) -> bool {
         match self {
             Self::Agent => true,
             Self::Own => pool.user_data.contains(PLACEHOLDER),
@@ -62,7 +62,7 @@ impl Delivery {
 }
 
 /// What the machine of the order `instance_id` runs.
-pub(crate) fn compose(
+pub fn compose(
     pool: &PoolSpec,
     provider: &ProviderSpec,
     instance_id: &str,

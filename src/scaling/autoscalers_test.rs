@@ -1,7 +1,7 @@
 use navarch_proto::fleet::{Autoscaling, Queue, autoscaling::Strategy};
 
 use super::*;
-use crate::scaling::{Cause, Limits};
+use crate::{Cause, Limits};
 
 /// Somebody's autoscaler, that answers as it is told.
 struct Says(&'static str, fn(&PoolView) -> Decision);

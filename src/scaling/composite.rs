@@ -62,7 +62,7 @@ fn average(votes: &[Decision]) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scaling::Limits;
+    use crate::Limits;
     use navarch_proto::fleet::{
         Autoscaling, Queue, Reactive, Scheduled, Window, autoscaling::Strategy,
     };

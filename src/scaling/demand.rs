@@ -14,7 +14,7 @@ pub(super) fn decide(demand: &Demand, view: &PoolView) -> Decision {
 }
 
 /// The same strategy with what the scheduler told, wherever it goes by that.
-pub(crate) fn with_demand(autoscaling: &Autoscaling, told: &Demand) -> Autoscaling {
+pub fn with_demand(autoscaling: &Autoscaling, told: &Demand) -> Autoscaling {
     let mut filled = autoscaling.clone();
     fill(&mut filled, told);
     filled
@@ -38,7 +38,7 @@ mod tests {
     use navarch_proto::fleet::{Composite, Predictive, Queue, Scheduled};
 
     use super::*;
-    use crate::scaling::{Cause, Limits};
+    use crate::{Cause, Limits};
 
     fn of(strategy: Strategy) -> Autoscaling {
         Autoscaling { strategy: Some(strategy) }

@@ -65,7 +65,7 @@ fn held(decision: Decision, view: &PoolView, (cause, why): (Cause, &str)) -> Dec
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scaling::Limits;
+    use crate::Limits;
     use navarch_proto::fleet::{Autoscaling, Reactive, autoscaling::Strategy};
 
     fn reactive() -> Autoscaling {

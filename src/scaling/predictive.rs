@@ -101,7 +101,7 @@ fn slope(samples: &[Sample]) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scaling::Limits;
+    use crate::Limits;
     use navarch_proto::fleet::{Autoscaling, Reactive, autoscaling::Strategy};
 
     const MINUTE_MS: u64 = 60_000;

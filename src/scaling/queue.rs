@@ -32,7 +32,7 @@ pub(super) fn decide(queue: &Queue, view: &PoolView) -> Decision {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scaling::{Cause, Limits};
+    use crate::{Cause, Limits};
 
     fn view(target: u32, queue_depth: Option<u32>) -> PoolView {
         PoolView {

@@ -74,7 +74,7 @@ fn repair(view: &PoolView) -> Option<Decision> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scaling::Limits;
+    use crate::Limits;
 
     const REACTIVE: Reactive = Reactive { scale_up_at: 80.0, scale_down_at: 20.0 };
 

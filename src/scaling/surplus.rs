@@ -11,7 +11,7 @@ type Rank = (u8, u8, LogTime);
 
 /// How many of a pool's machines go for it to have `target`. An order without an answer may never become a machine: none
 /// that is there goes for it.
-pub(crate) fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
+pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
     let counts = fleet.pool_counts(pool);
     let wanted = target + fleet.wanted_spares(pool, target);
     counts.size().saturating_sub(wanted).saturating_sub(counts.provisioning) as usize
@@ -19,7 +19,7 @@ pub(crate) fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
 
 /// What a pool could give back, first what goes first. An order without an answer may be a machine or not: it keeps its slot
 /// until that is known. One that is being replaced goes when its replacement runs. The spares that the pool wants stay.
-pub(crate) fn removal_order<'a>(
+pub fn removal_order<'a>(
     fleet: &'a FleetState,
     (pool, target): (&str, u32),
     last_seen: impl Fn(&Node) -> Option<LastSeen>,

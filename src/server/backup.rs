@@ -1,15 +1,15 @@
 use std::{path::absolute, sync::Arc};
 
 use navarch_cluster::Replica;
+use navarch_config::BackupConfig;
+use navarch_controllers::{BackupParts, Backups};
+use navarch_store::{
+    FleetStore,
+    backup::{BackupDirectory, Outcomes, Owner, find_program},
+    leader::ControllerSet,
+};
 
 use super::{Host, Options};
-use crate::{
-    backup::{BackupDirectory, Outcomes, Owner, find_program},
-    config::BackupConfig,
-    controllers::{BackupParts, Backups},
-    leader::ControllerSet,
-    store::FleetStore,
-};
 
 /// Adds the control loop that saves backups to `controllers`, if the configuration has a schedule, and tells at once if
 /// it could not work here: the replica may lead only when that is needed.

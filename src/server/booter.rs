@@ -1,14 +1,12 @@
 use std::sync::Arc;
 
+use navarch_config::ReplicaConfig;
+use navarch_fake_cloud::agents::{AgentOptions, SimulatedAgents};
 use navarch_host::{Clock, Spawner};
+use navarch_provider::fake::{AgentBooter, NoAgents};
 use tokio_util::sync::CancellationToken;
 
 use super::doors::tokens;
-use crate::{
-    config::ReplicaConfig,
-    fake_cloud::agents::{AgentOptions, SimulatedAgents},
-    provider::fake::{AgentBooter, NoAgents},
-};
 
 /// Boots simulated agents that call this very replica, for machines of the `fake` provider.
 pub(super) fn booter(

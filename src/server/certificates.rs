@@ -1,16 +1,11 @@
 use std::{sync::Arc, time::Duration};
 
+use navarch_api::CertificateProblems;
 use navarch_cluster::Replica;
+use navarch_config::ReplicaConfig;
+use navarch_connect::listener::{PublicCertificate, TlsError};
 use navarch_host::Clock;
 use tokio_util::sync::CancellationToken;
-
-use crate::{
-    api::{
-        CertificateProblems,
-        listener::{PublicCertificate, TlsError},
-    },
-    config::ReplicaConfig,
-};
 
 /// Between two looks at the files.
 const EVERY: Duration = Duration::from_secs(10);

@@ -5,19 +5,17 @@ use std::{
     sync::Arc,
 };
 
+use navarch_api::ProviderSource;
 use navarch_cluster::Replica;
+use navarch_config::{ReplicaConfig, SecretRules};
+use navarch_controllers::{Build, SshAccess};
 use navarch_host::Clock;
+use navarch_provider::{
+    fake::NoAgents,
+    registry::{self, BuildContext},
+};
 
 use super::{Options, host::Host};
-use crate::{
-    api::ProviderSource,
-    config::{ReplicaConfig, SecretRules},
-    controllers::{Build, SshAccess},
-    provider::{
-        fake::NoAgents,
-        registry::{self, BuildContext},
-    },
-};
 
 /// Makes clouds whose token may be sent to them.
 pub(super) fn build(context: BuildContext, rules: SecretRules) -> Build {

@@ -1,8 +1,7 @@
 //! How many connections of clients a replica takes.
 
+use navarch_store::FleetStore;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
-use crate::store::FleetStore;
 
 /// Open files that clients never get: those of the log, snapshots, other replicas, providers and SSH.
 const RESERVED_FILES: usize = 1_000;
@@ -38,12 +37,12 @@ mod tests {
         api::RegisterNodeRequest,
         fleet::{RegisterNode, proposal::Kind},
     };
-
-    use super::*;
-    use crate::store::{
+    use navarch_store::{
         Author,
         testing::{TestGroup, propose},
     };
+
+    use super::*;
 
     /// Without it agents could take the files that the log needs, or a small limit of open files could admit nobody.
     #[test]

@@ -1,24 +1,19 @@
 use std::sync::{Arc, OnceLock};
 
 use navarch_cluster::Replica;
+use navarch_config::SecretRules;
+use navarch_controllers::{
+    AlertSender, BuildChannels, BuildWebhook, ControllerParts, Notifiers, Providers,
+};
 use navarch_host::Clock;
+use navarch_notify::{AlertWebhook, Channels, Environment, Notifier, NotifyError};
+use navarch_provider::{CallCounts, registry::BuildContext};
+use navarch_scaling::{Autoscalers, metrics_source::Sources};
 use navarch_scheduler::SchedulerError;
+use navarch_store::{FleetStore, leader::ControllerSet, liveness::Liveness};
 use tokio_util::sync::CancellationToken;
 
 use super::{Options, booter::booter, clouds, host::Host, voters};
-use crate::{
-    config::SecretRules,
-    controllers::{
-        self, AlertSender, BuildChannels, BuildWebhook, ControllerParts, Notifiers, Providers,
-    },
-    leader::ControllerSet,
-    liveness::Liveness,
-    metrics_source::Sources,
-    notify::{self, AlertWebhook, Channels, Environment, Notifier, NotifyError},
-    provider::{CallCounts, registry::BuildContext},
-    scaling::Autoscalers,
-    store::FleetStore,
-};
 
 /// Makes the controllers of each session. The clouds are built with the first one, since machines bear the
 /// id of the cluster, which a new group has not minted before and a restored one has from its snapshot.
@@ -69,7 +64,7 @@ pub(super) fn make(
             let providers = providers.with_ssh(ssh).delivering(delivery.clone());
             Arc::new(providers.counting(Arc::clone(&calls)))
         });
-        let mut all = controllers::all(&ControllerParts {
+        let mut all = navarch_controllers::all(&ControllerParts {
             liveness: Arc::clone(&liveness),
             providers: Arc::clone(providers),
             metrics: Arc::clone(&metrics),
@@ -96,10 +91,10 @@ fn webhook(clock: Clock, (environment, rules): (Environment, SecretRules)) -> Bu
 fn schedulers(
     clock: Clock,
     (environment, rules): (Environment, SecretRules),
-) -> controllers::BuildScheduler {
+) -> navarch_controllers::BuildScheduler {
     Box::new(move |spec| {
         rules.check_notifier(spec).map_err(SchedulerError::Refused)?;
-        notify::scheduler(spec, &clock, &environment)
+        navarch_notify::scheduler(spec, &clock, &environment)
     })
 }
 

@@ -3,13 +3,12 @@
 use std::{fs, sync::Arc};
 
 use navarch_cluster::Replica;
+use navarch_config::ReplicaConfig;
+use navarch_controllers::AgentDelivery;
+use navarch_provider::{join_key::JoinKey, user_data::GroupAddress};
 use x509_parser::pem::Pem;
 
 use super::Options;
-use crate::{
-    config::ReplicaConfig, controllers::AgentDelivery, join_key::JoinKey,
-    provider::user_data::GroupAddress,
-};
 
 /// How the agents of new machines find this group, and are let in.
 pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
@@ -33,7 +32,7 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
         None if replica.initial_replicas.len() > 1 => return None,
         None => {
             let directory = options.data_dir.as_ref().unwrap_or(&replica.data_dir);
-            let path = directory.join(crate::join_key::FILE);
+            let path = directory.join(navarch_provider::join_key::FILE);
             if !directory.is_dir() {
                 return None;
             }

@@ -2,14 +2,12 @@
 
 use std::sync::Arc;
 
+use navarch_api::{Api, CertificateProblems, Doors, OwnNames, TokenGate, Tokens};
+use navarch_config::{MetricsAccess, OWN_TOKENS};
 use navarch_host::Environment;
 use secrecy::SecretString;
 
 use super::Options;
-use crate::{
-    api::{Api, CertificateProblems, Doors, OwnNames, TokenGate, Tokens},
-    config::{MetricsAccess, OWN_TOKENS},
-};
 
 /// Who may call.
 pub(super) fn gate(

@@ -1,15 +1,15 @@
 use std::{sync::Arc, time::Duration};
 
+use navarch_config::SecretRules;
 use navarch_host::Environment;
+use navarch_scaling::{
+    Autoscalers,
+    metrics_source::{self, Heartbeats, MetricsSource, Prometheus, Sources},
+};
+use navarch_store::FleetStore;
 use tokio_util::sync::CancellationToken;
 
 use super::host::Host;
-use crate::{
-    config::SecretRules,
-    metrics_source::{self, Heartbeats, MetricsSource, Prometheus, Sources},
-    scaling::Autoscalers,
-    store::FleetStore,
-};
 
 /// The sources of pools' figures, those of the embedding program last.
 pub(super) fn sources(

@@ -1,7 +1,8 @@
 use std::path::{Path, PathBuf};
 
+use navarch_config::{Config, ConfigError, ReplicaConfig};
+
 use super::{Host, Plugins};
-use crate::config::{self, Config, ConfigError, ReplicaConfig};
 
 /// What one replica is started with.
 #[derive(Clone)]
@@ -26,7 +27,7 @@ impl Options {
     ///
     /// [`ConfigError`], with every problem found and its place.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let (config, further) = config::load_whole(path.as_ref())?;
+        let (config, further) = navarch_config::load_whole(path.as_ref())?;
         let mut options = Self::new(config);
         options.plugins.further = further;
         Ok(options)

@@ -1,14 +1,12 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use navarch_config::{BackupConfig, Further};
 use navarch_host::Clock;
+use navarch_notify::{InstanceObserver, NodeHealthObserver, Notifier, Observers};
 use navarch_proto::fleet::ProviderSpec;
-
-use crate::{
-    config::{BackupConfig, Further},
-    metrics_source::MetricsSource,
-    notify::{InstanceObserver, NodeHealthObserver, Notifier, Observers},
-    provider::{CustomProviders, Provider},
-    scaling::{Autoscaler, Autoscalers, CustomNameError, check_own_name},
+use navarch_provider::{CustomProviders, Provider};
+use navarch_scaling::{
+    Autoscaler, Autoscalers, CustomNameError, check_own_name, metrics_source::MetricsSource,
 };
 
 /// What a program that embeds a replica brings along, beside what the configuration can name. Everything here is

@@ -1,10 +1,10 @@
 use async_trait::async_trait;
+use navarch_scaling::{
+    Decision, Needs, PoolView,
+    metrics_source::{MetricsQuery, PoolMetricValues},
+};
 
 use super::*;
-use crate::{
-    metrics_source::{MetricsQuery, PoolMetricValues},
-    scaling::{Decision, Needs, PoolView},
-};
 
 struct Named(&'static str);
 

@@ -1,12 +1,8 @@
 use std::time::Duration;
 
 use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, proposal::Kind};
+use navarch_store::{Author, FleetStore, ProposeError};
 use tokio_util::sync::CancellationToken;
-
-use crate::{
-    config,
-    store::{Author, FleetStore, ProposeError},
-};
 
 /// Pause before the first configuration is proposed again.
 const SEED_RETRY: Duration = Duration::from_millis(500);
@@ -31,7 +27,7 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
         let mut views = store.views();
         let mut leadership_states = store.leadership_states();
         if let Some(applied) = views.borrow_and_update().fleet.spec() {
-            let changes = config::diff(applied, &spec);
+            let changes = navarch_config::diff(applied, &spec);
             if !changes.is_empty() {
                 tracing::warn!(
                     differences = changes.len(),

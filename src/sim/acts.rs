@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use navarch_fleet::{Node, SchedulingState};
+use navarch_health::Policy;
 use navarch_host::SharedRng;
 use navarch_proto::fleet::{
     CordonNode, DrainNode, PausePool, RecordPoolMetrics, ScalePool, UncordonNode, proposal::Kind,
 };
+use navarch_store::ProposeError;
 
 use super::{
     scene::Scene,
     step::{Choice, Drought, Failure, Step},
 };
-use crate::{health::Policy, store::ProposeError};
 
 /// Why people do it, as the journal tells.
 const REASON: &str = "by the scenario";

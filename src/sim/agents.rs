@@ -3,6 +3,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use navarch_fake_cloud::agents::{Loads, NodeFault, health_report};
 use navarch_fleet::{NodeCommand, REPAIR_LABEL, RepairAction};
 use navarch_host::SharedRng;
 use navarch_proto::{
@@ -12,17 +13,14 @@ use navarch_proto::{
     },
     fleet::{AcknowledgeCommand, Settings, proposal::Kind},
 };
+use navarch_provider::{
+    Machine,
+    fake::{AgentBooter, AgentHandle},
+    labels,
+};
 use tokio_util::sync::CancellationToken;
 
 use super::step::Failure;
-use crate::{
-    fake_cloud::agents::{Loads, NodeFault, health_report},
-    provider::{
-        Machine,
-        fake::{AgentBooter, AgentHandle},
-        labels,
-    },
-};
 
 /// Between two attempts to register.
 const REGISTER_AGAIN_MS: u64 = 1_000;

@@ -1,10 +1,11 @@
 use std::fmt;
 
+use navarch_config::format_millis;
+
 use super::{
     snapshot::{Journal, PoolLook, Snapshot},
     training::losses::Cause,
 };
-use crate::config::format_millis;
 
 /// Something that must hold.
 #[derive(Clone, Debug)]

@@ -3,8 +3,9 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use navarch_provider::{Machine, labels};
+
 use super::training::losses::hours;
-use crate::provider::{Machine, labels};
 
 /// What all clouds sold, and for how long.
 #[derive(Debug, Default)]

@@ -3,13 +3,13 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use navarch_fleet::RepairAction;
 use navarch_host::{Clock, Spawner};
-
-use super::{bills::Bills, scenario::CloudPlan, training::hardware::SharedHardware};
-use crate::provider::{
+use navarch_provider::{
     HostFault, InstanceType, Machine, Order, Provider, ProviderError, Restart, Termination,
     fake::{AgentBooter, CloudFault, FakeProvider},
     timestamp::millis,
 };
+
+use super::{bills::Bills, scenario::CloudPlan, training::hardware::SharedHardware};
 
 /// A simulated provider that keeps bills.
 pub(super) struct Cloud {

@@ -1,6 +1,5 @@
+use navarch_config::Yaml;
 use navarch_proto::fleet::FleetSpec;
-
-use crate::config::Yaml;
 
 /// A fleet's configuration.
 #[derive(Clone, Debug)]

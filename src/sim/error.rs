@@ -1,11 +1,9 @@
 use std::{io, path::PathBuf, time::Duration};
 
-use crate::{
-    client::{CallError, ClientError, Failure},
-    fake_cloud::{FakeCloudError, audit_log::AuditLogClosed},
-    health::JudgeError,
-    store::ProposeError,
-};
+use navarch_client::{CallError, ClientError, Failure};
+use navarch_fake_cloud::{FakeCloudError, audit_log::AuditLogClosed};
+use navarch_health::JudgeError;
+use navarch_store::ProposeError;
 
 /// Why a scenario could not be played to its end.
 #[derive(Debug, thiserror::Error)]

@@ -75,13 +75,13 @@ pub struct Run {
 
 /// A run with all its figures. [`Run`] can take no new field, because programs of the first release build it.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct FullRun {
+pub struct FullRun {
     #[serde(flatten)]
-    pub(crate) run: Run,
+    pub run: Run,
     /// The dollars spent by the group's own books, which `navarch cost` reads; none against a live group.
     pub(crate) dollars_accounted: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) jobs: Option<Losses>,
+    pub jobs: Option<Losses>,
     /// So far, at each sample; empty without jobs.
     #[serde(skip)]
     pub(super) lost: Vec<GpuHoursLost>,

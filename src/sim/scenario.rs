@@ -1,9 +1,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
+use navarch_provider::fake::CloudOptions;
+
 use super::{
     assertion::Assertion, configuration::Configuration, step::Step, training::plan::TrainingPlan,
 };
-use crate::provider::fake::CloudOptions;
 
 /// What is tried out: a fleet, what happens to it, and what must hold.
 #[derive(Clone, Debug)]
@@ -80,7 +81,8 @@ impl Scenario {
     }
 
     /// Whether it has jobs, which only fast mode plays.
-    pub(crate) fn has_jobs(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_jobs(&self) -> bool {
         self.training.is_some()
     }
 

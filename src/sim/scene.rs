@@ -2,11 +2,24 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_cluster::ReplicaId;
+use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::{FleetState, LogTime, Node, dollars};
+use navarch_health::HealthEvaluator;
 use navarch_host::{Clock, FakeClock, SharedRng, SystemSpawner};
+use navarch_notify::{Channels, Observers};
 use navarch_proto::{
     api::{FleetEvent, NodeMetrics, RegisterNodeRequest, ReportHealthRequest},
     fleet::{ApplyFleetSpec, ClearLost, FleetSpec, RegisterNode, proposal::Kind},
+};
+use navarch_provider::Provider;
+use navarch_scaling::{
+    Autoscalers,
+    metrics_source::{Heartbeats, Pushed, Sources},
+};
+use navarch_store::{
+    Author, Committed, FleetMachine, FleetStore, LocalGroup, ProposeError,
+    leader::{Leader, LeaderParts, Reports},
+    liveness::{Liveness, interval_hint_ms},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -22,17 +35,6 @@ use super::{
     step::Step,
     training::{hardware::SharedHardware, workload::Workload},
     verdicts::Verdict,
-};
-use crate::{
-    controllers::{self, ControllerParts, Notifiers, Providers},
-    health::HealthEvaluator,
-    leader::{Leader, LeaderParts, Reports},
-    liveness::{Liveness, interval_hint_ms},
-    metrics_source::{Heartbeats, Pushed, Sources},
-    notify::{Channels, Observers},
-    provider::Provider,
-    scaling::Autoscalers,
-    store::{Author, Committed, FleetMachine, FleetStore, LocalGroup, ProposeError},
 };
 
 /// How often agents get to speak, in milliseconds.
@@ -117,7 +119,7 @@ impl Scene {
     /// Starts what runs on a leader.
     fn lead(&self, around: &Surroundings, chance: SharedRng) {
         let known = self.clouds.clone();
-        let build: controllers::Build = Box::new(move |spec| {
+        let build: navarch_controllers::Build = Box::new(move |spec| {
             let cloud = known.get(&spec.name).ok_or("there is no such simulated cloud")?;
             Ok(Arc::clone(cloud) as Arc<dyn Provider>)
         });
@@ -141,7 +143,7 @@ impl Scene {
         let parts = LeaderParts {
             ledger: self.store.clone(),
             liveness,
-            controllers: Arc::new(move || controllers::all(&parts)),
+            controllers: Arc::new(move || navarch_controllers::all(&parts)),
             reports: Reports::default(),
             spawner: Arc::clone(&around.spawner),
             name: "simulation".to_owned(),

@@ -1,9 +1,10 @@
 use std::fmt;
 
+use navarch_config::format_millis;
 use navarch_fleet::RepairAction;
+use navarch_provider::fake::CloudFault;
 
 use super::configuration::Configuration;
-use crate::{config::format_millis, provider::fake::CloudFault};
 
 /// What happens at one time.
 #[derive(Clone, Debug)]

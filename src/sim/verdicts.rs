@@ -1,10 +1,10 @@
+use navarch_config::format_millis;
 use serde::Serialize;
 
 use super::{
     assertion::{Assertion, Finding, When},
     snapshot::{Journal, Snapshot},
 };
-use crate::config::format_millis;
 
 /// What became of an assertion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -86,7 +86,7 @@ impl Watched {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::assertion::{Claim, Range};
+    use crate::assertion::{Claim, Range};
 
     fn outcome(when: When, bought: &[u32]) -> (bool, String) {
         let claim = Claim::MachinesBought(Range { min: Some(2.0), max: Some(3.0) });

@@ -5,11 +5,11 @@ use navarch_proto::fleet::RequestKey;
 
 /// Who is behind a proposal from outside.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Caller<'a> {
+pub struct Caller<'a> {
     /// The token that admitted it, which the log checks again; empty: none of its own.
-    pub(crate) token_id: &'a str,
+    pub token_id: &'a str,
     /// From where it calls.
-    pub(crate) origin: Option<IpAddr>,
+    pub origin: Option<IpAddr>,
 }
 
 /// Who proposes something. It goes into the journal with whatever the proposal changes.

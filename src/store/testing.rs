@@ -13,22 +13,22 @@ use super::{
 };
 
 /// When tests begin: a plausible wall clock.
-pub(crate) const START_MS: u64 = 1_700_000_000_000;
+pub const START_MS: u64 = 1_700_000_000_000;
 
 /// Replicas 1 and 2 over one fleet.
-pub(crate) struct TestGroup {
-    pub(crate) time: Arc<FakeClock>,
-    pub(crate) clock: Clock,
-    pub(crate) group: LocalGroup,
+pub struct TestGroup {
+    pub time: Arc<FakeClock>,
+    pub clock: Clock,
+    pub group: LocalGroup,
     views: watch::Receiver<View>,
 }
 
 impl TestGroup {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self::on(FakeClock::new(START_MS))
     }
 
-    pub(crate) fn on(time: Arc<FakeClock>) -> Self {
+    pub fn on(time: Arc<FakeClock>) -> Self {
         let clock = Clock::fake(Arc::clone(&time));
         let (machine, views) = FleetMachine::new();
         let group = LocalGroup::new(Box::new(machine), 2, clock.clone());
@@ -36,12 +36,12 @@ impl TestGroup {
     }
 
     /// The store of one replica.
-    pub(crate) fn store(&self, id: u64) -> FleetStore {
+    pub fn store(&self, id: u64) -> FleetStore {
         FleetStore::new(self.group.replica(ReplicaId(id)), self.views.clone(), self.clock.clone())
     }
 
     /// The store of a replica that leads, in a session that it has just opened.
-    pub(crate) fn leading(&self, id: u64) -> (FleetStore, u64) {
+    pub fn leading(&self, id: u64) -> (FleetStore, u64) {
         self.group.elect(Some(ReplicaId(id)));
         let store = self.store(id);
         let open = OpenSession {
@@ -56,17 +56,13 @@ impl TestGroup {
         (store, session)
     }
 
-    pub(crate) async fn advance(&self, seconds: u64) {
+    pub async fn advance(&self, seconds: u64) {
         self.time.advance(Duration::from_secs(seconds)).await;
     }
 }
 
 /// Proposes on a local group, which answers at once unless it was told not to.
-pub(crate) fn propose(
-    store: &FleetStore,
-    kind: Kind,
-    author: &Author,
-) -> Result<Committed, ProposeError> {
+pub fn propose(store: &FleetStore, kind: Kind, author: &Author) -> Result<Committed, ProposeError> {
     let deadline = store.clock().now() + Duration::from_secs(10);
     store.propose(kind, author, deadline).now_or_never().expect("it hangs")
 }

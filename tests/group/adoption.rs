@@ -19,7 +19,7 @@ use navarch_chaos::{
 use navarch_proto::api;
 use serde_json::Value;
 
-use crate::{
+use crate::group::{
     LIMIT, Turn, group,
     pools::running,
     workloads::{navarch, said},

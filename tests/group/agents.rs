@@ -11,7 +11,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api::{self, CommandState};
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// Without it a lost answer could have a command carried out twice, or its result be forgotten. `navarch-chaos commands` is
 /// the long form.

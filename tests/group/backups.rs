@@ -8,7 +8,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group, restore::restore};
+use crate::group::{LIMIT, Turn, group, restore::restore};
 
 /// Files that each replica keeps.
 const KEPT: usize = 3;

@@ -13,7 +13,7 @@ use navarch_chaos::{
 use navarch_proto::api;
 use tonic::Code;
 
-use crate::{
+use crate::group::{
     LIMIT, Turn, group,
     nodes::{AGENTS, OPERATORS, agent, client, condemn, healthy, variables},
 };

@@ -2,7 +2,7 @@ use navarch::client::{CallOptions, rpc::RegisterNode};
 use navarch_chaos::{Host, proc::Group};
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// An HTTP client without TLS.
 pub(crate) fn browser() -> reqwest::Client {

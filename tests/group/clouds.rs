@@ -5,7 +5,7 @@ use navarch_chaos::{
     until,
 };
 
-use crate::{
+use crate::group::{
     LIMIT, Turn, group,
     pools::{dealings, kill, running},
     workloads::said,

@@ -7,7 +7,7 @@ use navarch::client::{
 use navarch_chaos::proc::{FleetFile, Group, GroupOptions};
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group, workloads::report};
+use crate::group::{LIMIT, Turn, group, workloads::report};
 
 const POOL: &str = "
 providers:

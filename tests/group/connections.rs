@@ -4,7 +4,7 @@ use navarch_proto::api;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 const OPEN_FILES: u64 = 400;
 /// Entries between two snapshots.

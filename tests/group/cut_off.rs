@@ -7,7 +7,7 @@ use navarch::client::{
 use navarch_chaos::{proc::Group, until};
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// Within this time a replica without a majority must say so.
 const SAYS_SO: Duration = Duration::from_secs(2);

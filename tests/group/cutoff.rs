@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_chaos::{report::Report as _, runs};
 
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 /// Without it a cut network would have its machines replaced, or the breaker would close with a flood of losses.
 /// `navarch-chaos cutoff` is the long form.

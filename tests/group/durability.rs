@@ -4,7 +4,7 @@ use navarch_chaos::{
     strace::find_strace,
 };
 
-use crate::{Turn, group, skip};
+use crate::group::{Turn, group, skip};
 
 /// Without it a power cut could take what was acknowledged: a killed process alone never shows that.
 #[tokio::test]

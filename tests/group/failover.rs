@@ -5,7 +5,7 @@ use navarch_chaos::{
     runs::{self, AvailabilityOptions, KillsOptions, Loads, MeasuredFault, Victims},
 };
 
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 /// Without it a killed leader could take acknowledged writes with it, or a retry be done twice.
 #[tokio::test]

@@ -1,6 +1,6 @@
 use navarch_chaos::runs::{self, FormationOptions};
 
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 /// Without it a machine that restarts during the first start could split the group in two for good.
 #[tokio::test]

@@ -5,7 +5,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{
+use crate::group::{
     LIMIT, Turn, group,
     workloads::{navarch, report, said},
 };

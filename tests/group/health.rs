@@ -7,7 +7,7 @@ use navarch::client::{
 use navarch_chaos::proc::Group;
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group, workloads::said};
+use crate::group::{LIMIT, Turn, group, workloads::said};
 
 /// The fifth page retirement of a day, a rule on trial, and one that cannot be evaluated.
 const WINDOW: &str = "

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_chaos::{report::Report as _, runs};
 
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 /// Without it a leader that freezes, or that is new and has heard nobody yet, could declare healthy nodes lost.
 /// `navarch-chaos leaders` is the long form.

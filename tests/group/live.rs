@@ -17,7 +17,7 @@ use navarch_chaos::{
 use navarch_proto::api;
 use serde_json::Value;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// A group with a machine at a fake cloud that no scenario has made.
 const FLEET: &str = "

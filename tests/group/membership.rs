@@ -12,7 +12,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 fn load() -> WorkloadOptions {
     WorkloadOptions { writers: 3, ..WorkloadOptions::default() }

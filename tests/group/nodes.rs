@@ -15,7 +15,7 @@ use secrecy::SecretString;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use crate::{LIMIT, Turn, group, people::said_to, restore::restore_as};
+use crate::group::{LIMIT, Turn, group, people::said_to, restore::restore_as};
 
 pub(crate) const OPERATORS: &str = "of-operators";
 pub(crate) const AGENTS: &str = "of-agents";

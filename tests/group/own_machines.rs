@@ -12,7 +12,7 @@ use navarch_chaos::{
     until,
 };
 
-use crate::{LIMIT, Turn, clouds::join_key, group, pools::running, skip, workloads::said};
+use crate::group::{LIMIT, Turn, clouds::join_key, group, pools::running, skip, workloads::said};
 
 const SSHD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers/bin/sshd");
 const IMAGE: &str = "navarch-test:agent";

@@ -3,7 +3,7 @@ use std::{path::Path, process::Stdio};
 use navarch_chaos::proc::Group;
 use tokio::process::Command;
 
-use crate::{Turn, group, skip};
+use crate::group::{Turn, group, skip};
 
 /// Without it we could speak protocols of our own making on both sides and not notice.
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use navarch_chaos::proc::Group;
 
-use crate::{Turn, group, workloads::said};
+use crate::group::{Turn, group, workloads::said};
 
 /// What `navarch` says to whoever has the token in `file`.
 pub(crate) fn said_to(file: &Path, server: &str, line: &str) -> String {

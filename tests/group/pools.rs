@@ -11,7 +11,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{
+use crate::group::{
     LIMIT, Turn, group,
     workloads::{Workloads, notifier, said},
 };

@@ -11,7 +11,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 const POOL: &str = "
 providers:

@@ -9,7 +9,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, command_line::run, group, web_ui::get};
+use crate::group::{LIMIT, Turn, command_line::run, group, web_ui::get};
 
 /// Waits until the CLI and the web UI of each `running` replica show the same redundancy line.
 async fn all_views_show(host: &Host, group: &Group, running: &[usize], line: &str) {

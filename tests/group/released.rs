@@ -2,7 +2,7 @@ use std::{io::ErrorKind, process::Stdio};
 
 use tokio::process::Command;
 
-use crate::{Turn, skip};
+use crate::group::{Turn, skip};
 
 /// Without it an upgrade could lose what was stored, or refuse what people wrote for an earlier release.
 #[tokio::test]

@@ -13,7 +13,7 @@ use navarch_proto::api;
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// The pools of [`fleet`] and their minima.
 const MINIMA: [(&str, u32); 2] = [("a", 2), ("b", 1)];

@@ -8,7 +8,7 @@ use navarch_chaos::{
     shim::Shim,
 };
 
-use crate::{Turn, group, skip};
+use crate::group::{Turn, group, skip};
 
 /// Two of the cheap ones: a leader that clients still reach among a minority, and a disk that fails.
 const SHORT: &str = "

@@ -16,7 +16,7 @@ use navarch_proto::DESCRIPTORS;
 use prost_reflect::DescriptorPool;
 use reqwest::Client;
 
-use crate::{LIMIT, Turn, group, people::said_to, workloads::said};
+use crate::group::{LIMIT, Turn, group, people::said_to, workloads::said};
 
 /// In each name of the foreign pool.
 const ODD: &str = "okapi";

@@ -16,7 +16,7 @@ use navarch_chaos::{
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::{LIMIT, Turn, group, skip, workloads::said};
+use crate::group::{LIMIT, Turn, group, skip, workloads::said};
 
 /// Where the program may be: installed, or unpacked by `tests/peers/install.sh`.
 const PROGRAMS: [&str; 2] = ["/usr/sbin/sshd", "target/peers/openssh/usr/sbin/sshd"];

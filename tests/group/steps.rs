@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_chaos::{proc::CloudApi, report::Report as _, runs};
 
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 /// Without it a leader that dies between an intent, a call and its result could leave a machine that nobody tracks, or
 /// have it bought twice. `navarch-chaos steps` is the long form.

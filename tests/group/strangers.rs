@@ -11,7 +11,7 @@ use navarch_chaos::{
 use navarch_proto::api;
 use tonic::Code;
 
-use crate::{
+use crate::group::{
     Turn, group,
     nodes::{AGENTS, OPERATORS, agent, client, condemn, guarded, healthy, variables},
     people::said_to,

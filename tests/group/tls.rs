@@ -11,7 +11,7 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// Without it nobody could keep tokens from those who listen on the way, or a group with certificates would
 /// answer at its leader only.

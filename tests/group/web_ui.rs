@@ -5,7 +5,7 @@ use navarch::client::{
 use navarch_chaos::proc::Group;
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, browser::browser, command_line::run, group, workloads::report};
+use crate::group::{LIMIT, Turn, browser::browser, command_line::run, group, workloads::report};
 
 const NODE: &str = "/ui/node?id=n";
 

@@ -7,7 +7,7 @@ use navarch_proto::api;
 use reqwest::{Client, Method, Response};
 use serde_json::{Value, json};
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 const SERVICE: &str = "navarch.ControlPlaneService";
 

@@ -24,7 +24,7 @@ use navarch_proto::api;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group};
 
 /// A workload system: what it was told, and the nodes that it has emptied.
 #[derive(Clone, Default)]

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use navarch::fake_cloud::{
+use navarch_fake_cloud::{
     agents::Stretch,
     audit_log::{AuditLogEntry, Effect},
 };
@@ -88,7 +88,7 @@ fn lines<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
 
 #[cfg(test)]
 mod tests {
-    use navarch::fake_cloud::audit_log::Effect;
+    use navarch_fake_cloud::audit_log::Effect;
 
     use super::*;
 

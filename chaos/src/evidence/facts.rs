@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch::fake_cloud::audit_log::AuditLogEntry;
+use navarch_fake_cloud::audit_log::AuditLogEntry;
 use navarch_proto::api;
 
 use super::{Beating, CutOff, Receipt, Watch, Window};

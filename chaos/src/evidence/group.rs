@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use futures::future::{join_all, try_join_all};
-use navarch::client::{
+use navarch_client::{
     CallOptions, Client,
     rpc::{GetFleetStatus, ListInstances, ListPools},
 };

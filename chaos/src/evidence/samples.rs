@@ -1,6 +1,6 @@
 //! Bits of evidence for tests.
 
-use navarch::fake_cloud::audit_log::{AuditLogEntry, Effect};
+use navarch_fake_cloud::audit_log::{AuditLogEntry, Effect};
 use navarch_proto::{api, timestamp::from_unix_ms};
 
 use super::Evidence;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use navarch::fake_cloud::faults::FaultKind;
+use navarch_fake_cloud::faults::FaultKind;
 
 use super::{
     Fault, PowerLoss, Powerless, Whom,

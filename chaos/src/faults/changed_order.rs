@@ -1,12 +1,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use navarch::{
-    fake_cloud::audit_log::Effect,
-    provider::{
-        Order, OrderSpec, Provider as _,
-        http::{HttpOptions, HttpProvider},
-    },
+use navarch_fake_cloud::audit_log::Effect;
+use navarch_provider::{
+    Order, OrderSpec, Provider as _,
+    http::{HttpOptions, HttpProvider},
 };
 
 use super::{

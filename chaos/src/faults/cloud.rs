@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch::fake_cloud::{
+use navarch_fake_cloud::{
     audit_log::AuditLogEntry,
     faults::{Fault as CloudFault, FaultKind, FaultPlan},
 };

@@ -4,7 +4,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch::client::{
+use navarch_client::{
     CallError, CallOptions,
     rpc::{ChangeLevel, ListPools, PausePool},
 };

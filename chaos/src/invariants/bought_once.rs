@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use navarch::fake_cloud::audit_log::Effect;
+use navarch_fake_cloud::audit_log::Effect;
 
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
@@ -37,7 +37,7 @@ impl Invariant for BoughtOnce {
 
 #[cfg(test)]
 mod tests {
-    use navarch::fake_cloud::audit_log::AuditLogEntry;
+    use navarch_fake_cloud::audit_log::AuditLogEntry;
 
     use super::*;
     use crate::{

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use navarch::fake_cloud::audit_log::Effect;
+use navarch_fake_cloud::audit_log::Effect;
 
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use navarch::fake_cloud::audit_log::Effect;
+use navarch_fake_cloud::audit_log::Effect;
 use navarch_proto::api::FleetEvent;
 
 use super::Invariant;

@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::{StreamExt as _, stream};
-use navarch::client::{CallError, CallOptions, Client, rpc::ListCommands};
+use navarch_client::{CallError, CallOptions, Client, rpc::ListCommands};
 use navarch_proto::api;
 use serde::Serialize;
 use tonic::Code;

@@ -4,7 +4,7 @@ use std::{
 };
 
 use futures::StreamExt as _;
-use navarch::client::Client;
+use navarch_client::Client;
 use navarch_host::TaskHandle;
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;

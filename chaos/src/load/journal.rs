@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch::client::{CallOptions, Client, rpc::ListEvents};
+use navarch_client::{CallOptions, Client, rpc::ListEvents};
 use navarch_proto::api;
 
 use crate::error::ChaosError;

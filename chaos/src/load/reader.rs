@@ -1,6 +1,6 @@
 use std::{sync::Arc, time::Duration};
 
-use navarch::client::{
+use navarch_client::{
     CallError, CallOptions, Client,
     rpc::{GetNode, ListEvents},
 };

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use navarch::client::{CallOptions, Client, rpc::ListNodes};
+use navarch_client::{CallOptions, Client, rpc::ListNodes};
 use navarch_proto::api;
 
 use super::reader::version_of;

@@ -1,4 +1,4 @@
-use navarch::client::CallError;
+use navarch_client::CallError;
 use tonic::Code;
 
 use crate::history::{OpenCall, Operation, Recorder, Stopwatch, Value};

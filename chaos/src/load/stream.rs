@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::future::BoxFuture;
-use navarch::client::{CallOptions, Client, rpc::RegisterNode};
+use navarch_client::{CallOptions, Client, rpc::RegisterNode};
 use navarch_host::{Instant, TaskHandle};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;

@@ -3,7 +3,7 @@ use std::{
     time::Duration,
 };
 
-use navarch::client::{CallOptions, Client, rpc::RegisterNode};
+use navarch_client::{CallOptions, Client, rpc::RegisterNode};
 use navarch_host::{Instant, TaskHandle};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use navarch::client::Client;
+use navarch_client::Client;
 use tempfile::TempDir;
 
 use super::{

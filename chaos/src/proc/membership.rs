@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch::client::{
+use navarch_client::{
     CallOptions,
     rpc::{AddReplica, RemoveReplica},
 };

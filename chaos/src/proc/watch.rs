@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use navarch::client::{CallOptions, rpc::ListReplicas};
+use navarch_client::{CallOptions, rpc::ListReplicas};
 use navarch_proto::api;
 
 use super::{Group, http};

@@ -4,13 +4,11 @@ use std::{
 };
 
 use clap::Args;
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{Heartbeat, RegisterNode},
-    },
-    config::parse_duration,
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{Heartbeat, RegisterNode},
 };
+use navarch_config::parse_duration;
 use navarch_proto::{api, timestamp::from_unix_ms};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;

@@ -1,13 +1,11 @@
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc, time::Duration};
 
 use clap::Args;
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{GetNode, IssueCommand, ListCommands},
-    },
-    config::parse_duration,
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{GetNode, IssueCommand, ListCommands},
 };
+use navarch_config::parse_duration;
 use navarch_proto::api;
 use serde::Serialize;
 

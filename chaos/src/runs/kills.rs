@@ -1,7 +1,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
-use navarch::config::parse_duration;
+use navarch_config::parse_duration;
 use navarch_host::Instant;
 use rand::RngExt as _;
 use serde::Serialize;

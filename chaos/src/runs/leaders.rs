@@ -1,13 +1,11 @@
 use std::{path::Path, time::Duration};
 
 use clap::Args;
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{GetFleetStatus, RegisterNode},
-    },
-    config::parse_duration,
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{GetFleetStatus, RegisterNode},
 };
+use navarch_config::parse_duration;
 use navarch_host::Instant;
 use navarch_proto::api;
 use serde::Serialize;

@@ -1,14 +1,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use clap::Args;
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{GetPool, ScalePool},
-    },
-    config::parse_duration,
-    fake_cloud::audit_log::{AuditLogEntry, Effect},
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{GetPool, ScalePool},
 };
+use navarch_config::parse_duration;
+use navarch_fake_cloud::audit_log::{AuditLogEntry, Effect};
 use navarch_host::Instant;
 use navarch_proto::api;
 use serde::Serialize;

@@ -8,7 +8,7 @@ use std::{
 };
 
 use clap::Args;
-use navarch::config::parse_duration;
+use navarch_config::parse_duration;
 use navarch_proto::{api, frame};
 use serde::Serialize;
 

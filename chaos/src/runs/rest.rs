@@ -1,7 +1,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use navarch::config::parse_duration;
+use navarch_config::parse_duration;
 use serde::Serialize;
 
 use super::Build;

@@ -3,10 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use navarch::{
-    client::{CallOptions, rpc::ListNodes},
-    config::parse_duration,
-};
+use navarch_client::{CallOptions, rpc::ListNodes};
+use navarch_config::parse_duration;
 use navarch_proto::api::ListNodesRequest;
 use serde::{Deserialize, Serialize};
 

@@ -2,10 +2,8 @@ use std::{path::Path, time::Duration};
 
 use clap::{Args, ValueEnum};
 use futures::StreamExt as _;
-use navarch::{
-    client::{CallOptions, Client, rpc::ListEvents},
-    config::parse_duration,
-};
+use navarch_client::{CallOptions, Client, rpc::ListEvents};
+use navarch_config::parse_duration;
 use navarch_proto::api;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, time::Duration};
 
-use navarch::client::{CallOptions, Client, rpc::ListCommands};
+use navarch_client::{CallOptions, Client, rpc::ListCommands};
 use navarch_proto::api;
 
 use super::{Machines, stage_set::POOL};

@@ -1,6 +1,6 @@
 use std::{fs, path::Path, time::Duration};
 
-use navarch::config::parse_duration;
+use navarch_config::parse_duration;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
 use crate::{error::ChaosError, faults::catalogue, invariants};

@@ -123,7 +123,7 @@ fn tell(performance: &Performance) {
 }
 
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    navarch::config::parse_duration(text).map_err(|error| error.to_string())
+    navarch_config::parse_duration(text).map_err(|error| error.to_string())
 }
 
 impl Report for SuiteReport {

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch::client::rpc::{ReportHealth, ScalePool};
+use navarch_client::rpc::{ReportHealth, ScalePool};
 use navarch_host::{Clock, SharedRng};
 use navarch_proto::api;
 

@@ -2,16 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{
-            ChangeLevel, CreateToken, ListEvents, ListNodes, ListReplicas, ReportPoolMetrics,
-            TransferLeader,
-        },
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{
+        ChangeLevel, CreateToken, ListEvents, ListNodes, ListReplicas, ReportPoolMetrics,
+        TransferLeader,
     },
-    fleet::HIGHEST_LEVEL,
 };
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_host::{Clock, SharedRng, with_deep_stack};
 use navarch_proto::{api, timestamp::to_unix_ms};
 use secrecy::SecretString;

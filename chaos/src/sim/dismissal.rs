@@ -3,7 +3,7 @@ use std::{
     time::Duration,
 };
 
-use navarch::client::{
+use navarch_client::{
     CallOptions, Client, Rpc,
     rpc::{CreateToken, ReportPoolMetrics, RevokeToken},
 };

@@ -1,6 +1,7 @@
 use std::{fmt, time::Duration};
 
-use navarch::{fake_cloud::faults::FaultKind as RequestFault, provider::fake::CloudFault};
+use navarch_fake_cloud::faults::FaultKind as RequestFault;
+use navarch_provider::fake::CloudFault;
 use serde::{Deserialize, Serialize};
 
 /// What can go wrong in a simulated run, by the names that all layers use.

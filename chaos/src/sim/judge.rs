@@ -3,13 +3,11 @@ use std::{
     time::Duration,
 };
 
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{ChangeLevel, ListPools},
-    },
-    fleet::HIGHEST_LEVEL,
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{ChangeLevel, ListPools},
 };
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_host::SharedRng;
 use navarch_proto::api;
 use tokio::sync::watch;

@@ -1,6 +1,6 @@
 use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
-use navarch::client::rpc::ListPools;
+use navarch_client::rpc::ListPools;
 use navarch_proto::api::{ListPoolsRequest, PoolInfo};
 
 use super::{cloud::CloudModel, replica::MAXIMA, trace::Trace};

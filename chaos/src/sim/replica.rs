@@ -8,12 +8,9 @@ use std::{
     time::Duration,
 };
 
-use navarch::{
-    config,
-    server::{Host, Options, Plugins, Server},
-};
 use navarch_cluster::{FatalHook, Leadership, Limits, MemoryDisk, StorageKind};
 use navarch_host::Clock;
+use navarch_server::{Host, Options, Plugins, Server};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -152,7 +149,8 @@ impl Replica {
             serde_json::Value::from(self.directory.to_string_lossy()),
             self.initial,
         );
-        let config = config::parse(&text, "simulation.yaml").map_err(|error| error.to_string())?;
+        let config =
+            navarch_config::parse(&text, "simulation.yaml").map_err(|error| error.to_string())?;
         let clock = self.clock();
         let access = Access {
             market: self.market.clone(),

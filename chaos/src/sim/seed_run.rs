@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use navarch::fake_cloud::agents::{AgentOptions, SimulatedAgents};
+use navarch_fake_cloud::agents::{AgentOptions, SimulatedAgents};
 use navarch_host::{Clock, SharedRng, planted::Bug};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

@@ -6,7 +6,6 @@
 //! | `incident` | what DCGM's messages mean, and their events |
 //! | `monitor` | which incidents are new, and which NVLinks were up |
 
-mod incident;
 mod monitor;
 
 use std::{
@@ -18,11 +17,11 @@ use std::{
 
 use navarch_host::run_program;
 use navarch_proto::{api::HealthEvent, timestamp::from_unix_ms};
+use navarch_reports::dcgm::Incident;
 use serde::Deserialize;
 use tokio::process::Command;
 
-pub(crate) use self::incident::upgrade_dcgm_event;
-use self::{incident::Incident, monitor::Monitor};
+use self::monitor::Monitor;
 use super::{
     outbox::{GpuItem, Seen, Sighting},
     shared::Shared,

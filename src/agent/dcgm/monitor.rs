@@ -1,7 +1,8 @@
 use std::collections::BTreeSet;
 
-use super::incident::{Incident, Problem, list};
-use crate::agent::outbox::{DcgmState, GpuItem};
+use navarch_reports::dcgm::{Incident, Problem, list};
+
+use crate::outbox::{DcgmState, GpuItem};
 
 /// DCGM 3 cuts a health report off after this many incidents (`DCGM_HEALTH_WATCH_MAX_INCIDENTS`).
 const TRUNCATED_AT: usize = 64;

@@ -6,7 +6,7 @@ use navarch_proto::{
 };
 
 use super::GpuReading;
-use crate::agent::outbox::{GpuCounters, KeptCounters};
+use crate::outbox::{GpuCounters, KeptCounters};
 
 /// A GPU that cooled down by so much below its threshold is told of anew when it heats up again, degrees.
 const COOLED_BY: u32 = 5;
@@ -17,7 +17,7 @@ const MAX_REMEMBERED: usize = 256;
 
 /// Makes events of figures that only grow, and of heat.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct Counters {
+pub(crate) struct Counters {
     boot: String,
     known: BTreeMap<String, Known>,
     /// Whether counters are not what they were when they were handed out last.
@@ -37,7 +37,7 @@ struct Known {
 impl Counters {
     /// Goes on from what an agent before this one saw last. The driver counts from 0 in each boot, so that what it
     /// counts in another one is all news.
-    pub(in crate::agent) fn resume(kept: Option<KeptCounters>, boot: String) -> Self {
+    pub(crate) fn resume(kept: Option<KeptCounters>, boot: String) -> Self {
         let kept = kept.unwrap_or_default();
         let same_boot = kept.boot == boot;
         let changed = !same_boot && !kept.gpus.is_empty();
@@ -50,7 +50,7 @@ impl Counters {
     }
 
     /// The counters as they were read last, to be kept; none: they are what they were.
-    pub(in crate::agent) fn take_changed(&mut self) -> Option<KeptCounters> {
+    pub(crate) fn take_changed(&mut self) -> Option<KeptCounters> {
         if !std::mem::take(&mut self.changed) {
             return None;
         }
@@ -67,7 +67,7 @@ impl Counters {
 
     /// What is new of a GPU since it was read last, by this agent or the one before it. The first reading ever is where
     /// counting begins.
-    pub(in crate::agent) fn read(&mut self, reading: &GpuReading) -> Vec<HealthEvent> {
+    pub(crate) fn read(&mut self, reading: &GpuReading) -> Vec<HealthEvent> {
         let known = self.known.entry(reading.gpu_uuid.clone()).or_default();
         let before = (known.corrected, known.uncorrected);
         known.is_here = true;

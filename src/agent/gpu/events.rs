@@ -1,6 +1,6 @@
 use navarch_proto::api::HealthEvent;
 
-use crate::agent::outbox::Severity;
+use crate::outbox::Severity;
 
 /// Most events kept until they are asked for.
 const MAX_EVENTS: usize = 256;

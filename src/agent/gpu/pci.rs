@@ -7,7 +7,7 @@ use navarch_proto::api::GpuInfo;
 
 /// Where a GPU sits; functions of one device are one GPU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) struct PciAddress {
+pub(crate) struct PciAddress {
     domain: u32,
     bus: u8,
     device: u8,
@@ -37,11 +37,11 @@ impl FromStr for PciAddress {
 /// Which GPU sits where, as far as the driver has ever told this agent: one that fell off the bus is not described
 /// any more, and its XIDs are its own still.
 #[derive(Debug, Default)]
-pub(in crate::agent) struct GpuMap(Mutex<Vec<(PciAddress, i32, String)>>);
+pub(crate) struct GpuMap(Mutex<Vec<(PciAddress, i32, String)>>);
 
 impl GpuMap {
     /// Takes over what the driver describes now.
-    pub(in crate::agent) fn learn(&self, gpus: &[GpuInfo]) {
+    pub(crate) fn learn(&self, gpus: &[GpuInfo]) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for gpu in gpus {
             let Ok(address) = gpu.pci_bus_id.parse() else { continue };
@@ -51,13 +51,13 @@ impl GpuMap {
     }
 
     /// Returns the UUID of the GPU that most recently had this index.
-    pub(in crate::agent) fn uuid_of(&self, index: i32) -> Option<String> {
+    pub(crate) fn uuid_of(&self, index: i32) -> Option<String> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().rfind(|(_, other, _)| *other == index).map(|(_, _, uuid)| uuid.clone())
     }
 
     /// Index and UUID of the GPU at `address`.
-    pub(in crate::agent) fn at(&self, address: PciAddress) -> Option<(i32, String)> {
+    pub(crate) fn at(&self, address: PciAddress) -> Option<(i32, String)> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let found = known.iter().find(|(other, _, _)| *other == address);
         found.map(|(_, index, uuid)| (*index, uuid.clone()))

@@ -12,7 +12,7 @@ const LIMIT: Duration = Duration::from_secs(5);
 type GpuQuery = Box<dyn FnOnce(&dyn GpuSource) + Send>;
 
 /// Asks a GPU source without ever being held up by it.
-pub(in crate::agent) struct GpuProbe {
+pub(crate) struct GpuProbe {
     source: Arc<dyn GpuSource>,
     clock: Clock,
     /// The thread that asks a source which may block; it takes one question at a time.
@@ -20,7 +20,7 @@ pub(in crate::agent) struct GpuProbe {
 }
 
 impl GpuProbe {
-    pub(in crate::agent) fn start(
+    pub(crate) fn start(
         source: Arc<dyn GpuSource>,
         clock: Clock,
         spawner: &dyn Spawner,
@@ -40,27 +40,27 @@ impl GpuProbe {
         Ok(Self { source, clock, thread })
     }
 
-    pub(in crate::agent) fn source(&self) -> &dyn GpuSource {
+    pub(crate) fn source(&self) -> &dyn GpuSource {
         &*self.source
     }
 
     /// The GPUs as they are registered.
-    pub(in crate::agent) async fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
+    pub(crate) async fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
         self.ask(|source| source.describe()).await
     }
 
     /// Figures of all GPUs now.
-    pub(in crate::agent) async fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
+    pub(crate) async fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
         self.ask(|source| source.sample()).await
     }
 
     /// How many programs use the GPUs.
-    pub(in crate::agent) async fn processes(&self) -> Result<u32, GpuError> {
+    pub(crate) async fn processes(&self) -> Result<u32, GpuError> {
         self.ask(|source| source.processes()).await
     }
 
     /// Lets go of the GPUs.
-    pub(in crate::agent) async fn release(&self) -> Result<(), GpuError> {
+    pub(crate) async fn release(&self) -> Result<(), GpuError> {
         let release = |source: &dyn GpuSource| {
             source.release();
             Ok(())
@@ -99,7 +99,7 @@ mod tests {
     use navarch_host::{FakeClock, SystemSpawner};
 
     use super::*;
-    use crate::agent::gpu::{GpuEvents, XidWatch};
+    use crate::gpu::{GpuEvents, XidWatch};
 
     /// A driver that hangs until the other end is dropped.
     struct Hanging(Mutex<std_mpsc::Receiver<()>>);

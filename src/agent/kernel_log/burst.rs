@@ -1,5 +1,5 @@
 use super::stamp::Stamp;
-use crate::agent::{
+use crate::{
     gpu::PciAddress,
     outbox::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
 };

@@ -6,7 +6,7 @@ use super::{
     stamp::Stamp,
     xid::Xid,
 };
-use crate::agent::gpu::PciAddress;
+use crate::gpu::PciAddress;
 
 /// A GPU that is gone is told of in several ways, and by each program that asks for it.
 const SAME_LOSS: Duration = Duration::from_secs(3_600);

@@ -13,6 +13,7 @@ use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,
 };
+use navarch_reports::REPEAT_OF;
 
 use super::{
     burst::Novelty,
@@ -20,10 +21,10 @@ use super::{
     line::Line,
     reader::{NewRecords, Reader},
 };
-use crate::agent::{
+use crate::{
     AgentError,
     gpu::GpuMap,
-    outbox::{NotAdded, Outbox, Position, REPEAT_OF},
+    outbox::{NotAdded, Outbox, Position},
 };
 
 /// Between two looks at a log in which nothing is new.
@@ -33,7 +34,7 @@ const REOPEN_AFTER: Duration = Duration::from_secs(10);
 
 /// Whether XIDs are seen in the kernel log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::agent) enum LogWatch {
+pub(crate) enum LogWatch {
     /// Nobody asked for it.
     Off,
     /// It is read; so many lines were overwritten before they could be.
@@ -43,7 +44,7 @@ pub(in crate::agent) enum LogWatch {
 }
 
 /// Follows the kernel log until it is dropped.
-pub(in crate::agent) struct KernelLog {
+pub(crate) struct KernelLog {
     watch: Arc<Mutex<LogWatch>>,
     /// Its end ends the thread.
     _stop: Option<SyncSender<()>>,
@@ -64,21 +65,21 @@ struct Follower {
 }
 
 /// Which log, and whom to tell.
-pub(in crate::agent) struct LogOptions {
-    pub(in crate::agent) path: PathBuf,
-    pub(in crate::agent) proc_dir: PathBuf,
-    pub(in crate::agent) gpus: Arc<GpuMap>,
-    pub(in crate::agent) outbox: Arc<Outbox>,
+pub(crate) struct LogOptions {
+    pub(crate) path: PathBuf,
+    pub(crate) proc_dir: PathBuf,
+    pub(crate) gpus: Arc<GpuMap>,
+    pub(crate) outbox: Arc<Outbox>,
 }
 
 impl KernelLog {
     /// No log is followed.
-    pub(in crate::agent) fn off() -> Self {
+    pub(crate) fn off() -> Self {
         Self { watch: Arc::new(Mutex::new(LogWatch::Off)), _stop: None }
     }
 
     /// Starts the thread.
-    pub(in crate::agent) fn follow(
+    pub(crate) fn follow(
         LogOptions { path, proc_dir, gpus, outbox }: LogOptions,
         clock: &Clock,
         spawner: &dyn Spawner,
@@ -101,7 +102,7 @@ impl KernelLog {
         Ok(Self { watch, _stop: Some(stop) })
     }
 
-    pub(in crate::agent) fn watch(&self) -> LogWatch {
+    pub(crate) fn watch(&self) -> LogWatch {
         self.watch.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -271,7 +272,7 @@ mod tests {
     use navarch_proto::api::GpuInfo;
 
     use super::*;
-    use crate::agent::{outbox::OutboxBounds, state_dir::StateDir};
+    use crate::{outbox::OutboxBounds, state_dir::StateDir};
 
     struct Node {
         directory: tempfile::TempDir,

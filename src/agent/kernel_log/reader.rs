@@ -6,8 +6,8 @@ use std::{
 };
 
 use super::line::Line;
-use crate::agent::outbox::Position;
-use crate::agent::system::boot_id;
+use crate::outbox::Position;
+use crate::system::boot_id;
 
 /// Opens a device so that reading it does not wait: the value of `O_NONBLOCK`.
 const NONBLOCKING: i32 = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();

@@ -1,4 +1,4 @@
-use crate::agent::gpu::PciAddress;
+use crate::gpu::PciAddress;
 
 /// What the driver writes of an error on a GPU.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ mod tests {
     use navarch_fuzz::Target;
 
     use super::*;
-    use crate::agent::kernel_log::{fault::Faults, line::Line};
+    use crate::kernel_log::{fault::Faults, line::Line};
 
     /// Lines as drivers of several versions have written them.
     const RECORDED: &str = include_str!("recorded.txt");

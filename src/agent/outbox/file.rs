@@ -168,7 +168,7 @@ mod tests {
     use navarch_proto::api::HealthEvent;
 
     use super::*;
-    use crate::agent::outbox::record::{Position, Sealed};
+    use crate::outbox::record::{Position, Sealed};
 
     fn record(id: &str) -> Record {
         Record::of(HealthEvent { event_id: id.to_owned(), ..HealthEvent::default() })

@@ -21,7 +21,7 @@ use super::{
     record::Record,
     sighting::Sighting,
 };
-use crate::agent::{AgentError, state_dir::StateDir};
+use crate::{AgentError, state_dir::StateDir};
 
 /// The name of the file in the state directory.
 const FILE: &str = "events.queue";

@@ -34,7 +34,6 @@ use navarch_proto::api::HealthEvent;
 
 pub use self::bounds::OutboxBounds;
 use self::intake::{Intake, Waiting};
-pub(crate) use self::occurrences::REPEAT_OF;
 pub(super) use self::{
     occurrences::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
     queue::Batch,

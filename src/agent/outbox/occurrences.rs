@@ -4,16 +4,14 @@ use navarch_proto::{
     api::{HealthEvent, HealthEventType},
     timestamp::to_unix_ms,
 };
+use navarch_reports::REPEAT_OF;
 
 use super::sighting::Seen;
 
-/// The metric that holds the ID of an earlier event of the same fault. The policy evaluates an event that has it, and the
-/// history counts both as one.
-pub(crate) const REPEAT_OF: &str = "repeat_of";
 /// A burst ends when its XID is not seen for this long. A process needs longer than this to start and crash again.
-pub(in crate::agent) const BURST_GAP_MS: u64 = 1_000;
+pub(crate) const BURST_GAP_MS: u64 = 1_000;
 /// A burst that goes on is reported again at this interval, so that a repair that did not end it is noticed.
-pub(in crate::agent) const REPEAT_AFTER_MS: u64 = 60_000;
+pub(crate) const REPEAT_AFTER_MS: u64 = 60_000;
 
 /// How far apart the times may be that NVML and the kernel log give the same XID.
 const WINDOW_MS: u64 = 5_000;
@@ -55,7 +53,7 @@ struct Report {
 
 /// Returns the part of a driver's message that changes how severe its XID is: the recovery action of XID 154, whether a link
 /// error is fatal, or whether a memory error requires a reset.
-pub(in crate::agent) fn severity_detail(message: &str) -> Option<&str> {
+pub(crate) fn severity_detail(message: &str) -> Option<&str> {
     if let Some((_, change)) = message.split_once("recovery action changed") {
         return Some(change.rsplit_once(" to ").map_or(change, |(_, action)| action));
     }

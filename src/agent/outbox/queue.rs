@@ -36,9 +36,9 @@ struct Waiting {
 
 /// Events that are reported together, and the id under which a repeat counts once.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::agent) struct Batch {
-    pub(in crate::agent) request_id: String,
-    pub(in crate::agent) events: Vec<HealthEvent>,
+pub(crate) struct Batch {
+    pub(crate) request_id: String,
+    pub(crate) events: Vec<HealthEvent>,
 }
 
 impl Queue {

@@ -37,65 +37,65 @@ pub(super) struct Sealed {
 
 /// How far a kernel log has been read.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(in crate::agent) struct Position {
+pub(crate) struct Position {
     /// The boot, or the file, that numbers belong to.
     #[prost(string, tag = "1")]
-    pub(in crate::agent) log: String,
+    pub(crate) log: String,
     /// The first number that has not been read.
     #[prost(uint64, tag = "2")]
-    pub(in crate::agent) next: u64,
+    pub(crate) next: u64,
 }
 
 /// Memory errors of all GPUs as they were read last, so that those of the time between two agents are told.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(in crate::agent) struct KeptCounters {
+pub(crate) struct KeptCounters {
     /// The boot in which they were read.
     #[prost(string, tag = "1")]
-    pub(in crate::agent) boot: String,
+    pub(crate) boot: String,
     #[prost(message, repeated, tag = "2")]
-    pub(in crate::agent) gpus: Vec<GpuCounters>,
+    pub(crate) gpus: Vec<GpuCounters>,
 }
 
 /// Memory errors of one GPU since its driver was loaded; none: the board does not tell.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(in crate::agent) struct GpuCounters {
+pub(crate) struct GpuCounters {
     #[prost(string, tag = "1")]
-    pub(in crate::agent) uuid: String,
+    pub(crate) uuid: String,
     #[prost(uint64, optional, tag = "2")]
-    pub(in crate::agent) corrected: Option<u64>,
+    pub(crate) corrected: Option<u64>,
     #[prost(uint64, optional, tag = "3")]
-    pub(in crate::agent) uncorrected: Option<u64>,
+    pub(crate) uncorrected: Option<u64>,
 }
 
 /// What the agent has learned from DCGM during one boot.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(in crate::agent) struct DcgmState {
+pub(crate) struct DcgmState {
     #[prost(string, tag = "1")]
-    pub(in crate::agent) boot: String,
+    pub(crate) boot: String,
     /// The XIDs in DCGM's last report.
     #[prost(message, repeated, tag = "2")]
-    pub(in crate::agent) xids: Vec<GpuItem>,
+    pub(crate) xids: Vec<GpuItem>,
     /// Whether the states of the NVLinks have been read at least once.
     #[prost(bool, tag = "3")]
-    pub(in crate::agent) has_link_states: bool,
+    pub(crate) has_link_states: bool,
     /// The NVLinks whose state was "up" at any time.
     #[prost(message, repeated, tag = "4")]
-    pub(in crate::agent) links_up: Vec<GpuItem>,
+    pub(crate) links_up: Vec<GpuItem>,
     /// Whether a complete health report has been read at least once.
     #[prost(bool, tag = "5")]
-    pub(in crate::agent) has_report: bool,
+    pub(crate) has_report: bool,
     /// The NVLinks that every complete health report listed as down.
     #[prost(message, repeated, tag = "6")]
-    pub(in crate::agent) links_always_down: Vec<GpuItem>,
+    pub(crate) links_always_down: Vec<GpuItem>,
 }
 
 /// An NVLink or an XID of a GPU.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-pub(in crate::agent) struct GpuItem {
+pub(crate) struct GpuItem {
     #[prost(int32, tag = "1")]
-    pub(in crate::agent) gpu: i32,
+    pub(crate) gpu: i32,
     #[prost(uint32, tag = "2")]
-    pub(in crate::agent) number: u32,
+    pub(crate) number: u32,
 }
 
 impl Record {

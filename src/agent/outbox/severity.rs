@@ -9,7 +9,7 @@ use navarch_proto::api::{HealthEvent, HealthEventType};
 /// | bad | heat, power, NVLink, PCIe, driver and memory trouble |
 /// | mild | corrected memory errors, and what this agent does not know |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::agent) enum Severity {
+pub(crate) enum Severity {
     Mild,
     Bad,
     Worst,
@@ -17,14 +17,12 @@ pub(in crate::agent) enum Severity {
 
 impl Severity {
     /// Where the one stands that goes first where there is no room for all: the least severe, and of those the oldest.
-    pub(in crate::agent) fn first_to_go(
-        oldest_first: impl Iterator<Item = (usize, Self)>,
-    ) -> Option<usize> {
+    pub(crate) fn first_to_go(oldest_first: impl Iterator<Item = (usize, Self)>) -> Option<usize> {
         let first = oldest_first.min_by_key(|(index, severity)| (*severity, *index));
         first.map(|(index, _)| index)
     }
 
-    pub(in crate::agent) fn of(event: &HealthEvent) -> Self {
+    pub(crate) fn of(event: &HealthEvent) -> Self {
         if event.metrics.contains_key("notice") {
             return Self::Worst;
         }

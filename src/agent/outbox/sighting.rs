@@ -4,7 +4,7 @@ use super::record::{DcgmState, KeptCounters, Position};
 
 /// Where an event was seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::agent) enum Seen {
+pub(crate) enum Seen {
     /// By the source of the GPUs.
     Driver,
     /// In the kernel log.
@@ -18,19 +18,19 @@ pub(in crate::agent) enum Seen {
 /// Events that were seen together, and how far was read to see them. What is kept of the two is kept together: an end of the
 /// agent in between would lose events, or tell them twice.
 #[derive(Clone, Debug)]
-pub(in crate::agent) struct Sighting {
-    pub(in crate::agent) seen: Seen,
-    pub(in crate::agent) events: Vec<HealthEvent>,
+pub(crate) struct Sighting {
+    pub(crate) seen: Seen,
+    pub(crate) events: Vec<HealthEvent>,
     /// Events that whoever saw them had no room for.
-    pub(in crate::agent) dropped: u64,
-    pub(in crate::agent) position: Option<Position>,
-    pub(in crate::agent) counters: Option<KeptCounters>,
-    pub(in crate::agent) dcgm: Option<DcgmState>,
+    pub(crate) dropped: u64,
+    pub(crate) position: Option<Position>,
+    pub(crate) counters: Option<KeptCounters>,
+    pub(crate) dcgm: Option<DcgmState>,
 }
 
 impl Sighting {
     /// Nothing yet.
-    pub(in crate::agent) fn by(seen: Seen) -> Self {
+    pub(crate) fn by(seen: Seen) -> Self {
         Self { seen, events: Vec::new(), dropped: 0, position: None, counters: None, dcgm: None }
     }
 
@@ -43,7 +43,7 @@ impl Sighting {
 
 /// Why what was seen was not added.
 #[derive(Debug)]
-pub(in crate::agent) enum NotAdded {
+pub(crate) enum NotAdded {
     /// The disk cannot keep up, and what was seen is handed back, to be tried again.
     Full(Box<Sighting>),
     /// The thread that writes has ended: trying again would be in vain.

@@ -6,10 +6,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::agent_author;
-use crate::api::call::{Answer, Call, require_node_id};
+use crate::call::{Answer, Call, require_node_id};
 
 /// Records how a command ended. Repeating it is harmless.
-pub(in crate::api) async fn ack_command(
+pub(crate) async fn ack_command(
     call: Call,
     request: AckCommandRequest,
 ) -> Result<Answer<AckCommandResponse>, Status> {

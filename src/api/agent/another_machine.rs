@@ -2,8 +2,7 @@
 
 use navarch_fleet::{FleetState, Node};
 use navarch_proto::api::{GpuInfo, RegisterNodeRequest};
-
-use crate::liveness::Liveness;
+use navarch_store::liveness::Liveness;
 
 /// Why a node may not register; none: it may. The first of two machines keeps the id while it is heard from.
 pub(super) fn refusal(
@@ -51,12 +50,12 @@ mod tests {
         api::NodeMetadata,
         fleet::{RegisterNode, proposal::Kind},
     };
-
-    use super::*;
-    use crate::store::{
+    use navarch_store::{
         Author,
         testing::{TestGroup, propose},
     };
+
+    use super::*;
 
     fn request(boot_id: &str, gpu: &str, address: &str) -> RegisterNodeRequest {
         RegisterNodeRequest {

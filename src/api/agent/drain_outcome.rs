@@ -1,10 +1,12 @@
 use std::time::Duration;
 
 use navarch_fleet::{Drain, EventKind, FleetState, SchedulingState};
+use navarch_notify::tells_workloads;
 use navarch_proto::api::FleetEvent;
+use navarch_store::PacedViews;
 use tonic::Status;
 
-use crate::{api::call::Call, notify::tells_workloads, store::PacedViews};
+use crate::call::Call;
 
 /// Between two looks at the journal.
 const LOOK_REST: Duration = Duration::from_millis(5);

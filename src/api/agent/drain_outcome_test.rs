@@ -5,13 +5,13 @@ use navarch_proto::{
         RegisterNode, Settings, UncordonNode, proposal::Kind,
     },
 };
-use tonic::Code;
-
-use super::*;
-use crate::store::{
+use navarch_store::{
     Author, FleetStore,
     testing::{TestGroup, propose},
 };
+use tonic::Code;
+
+use super::*;
 
 /// A fleet of one node, `n`.
 struct World {

@@ -4,10 +4,10 @@ use navarch_fleet::{FleetState, Instance};
 use navarch_proto::api::{GetInstanceRequest, GetInstanceResponse};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Reads one instance, by our id or by the provider's.
-pub(in crate::api) async fn get_instance(
+pub(crate) async fn get_instance(
     call: Call,
     request: GetInstanceRequest,
 ) -> Result<Answer<GetInstanceResponse>, Status> {
@@ -18,7 +18,7 @@ pub(in crate::api) async fn get_instance(
 }
 
 /// The instance with an id, ours or its provider's, or the error that names it.
-pub(in crate::api) fn require_instance<'a>(
+pub(crate) fn require_instance<'a>(
     fleet: &'a FleetState,
     id: &str,
 ) -> Result<&'a Arc<Instance>, Status> {

@@ -1,10 +1,10 @@
 use navarch_proto::api::{GetNodeRequest, GetNodeResponse};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call, require_node_id, unknown_node};
+use crate::call::{Answer, Call, require_node_id, unknown_node};
 
 /// Reads one node.
-pub(in crate::api) async fn get_node(
+pub(crate) async fn get_node(
     call: Call,
     request: GetNodeRequest,
 ) -> Result<Answer<GetNodeResponse>, Status> {

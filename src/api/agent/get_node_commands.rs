@@ -5,10 +5,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::agent_author;
-use crate::api::call::{Answer, Call, require_node_id};
+use crate::call::{Answer, Call, require_node_id};
 
 /// The old poll: what is handed out counts as acknowledged, committed before the answer leaves.
-pub(in crate::api) async fn get_node_commands(
+pub(crate) async fn get_node_commands(
     call: Call,
     request: GetNodeCommandsRequest,
 ) -> Result<Answer<GetNodeCommandsResponse>, Status> {

@@ -9,8 +9,7 @@ use navarch_proto::{
     api::{HealthCheckResult, HealthStatus, RegisterNodeRequest},
     fleet::UncordonNode,
 };
-
-use crate::agent::driver_report::{DRIVER_GRACE, DriverReport};
+use navarch_reports::driver_report::{DRIVER_GRACE, DriverReport};
 
 /// Keeps the earlier GPU count of a node that registers without GPUs, because the registration replaces its inventory.
 pub(super) fn keep_earlier_count(fleet: &FleetState, request: &mut RegisterNodeRequest) {
@@ -56,7 +55,7 @@ pub(super) fn judge(
 }
 
 /// Returns when further reports of a failed driver begin to count; none unless the driver is the node's only fault.
-pub(in crate::api) fn grace_ends(node: &Node) -> Option<LogTime> {
+pub(crate) fn grace_ends(node: &Node) -> Option<LogTime> {
     let since = node.health.latched_at.filter(|_| node.health.is_only_gpu_driver())?;
     Some(since.plus_ms(DRIVER_GRACE.as_secs() * 1_000))
 }

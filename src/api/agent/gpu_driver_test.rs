@@ -2,15 +2,13 @@ use navarch_proto::{
     api::{GpuInfo, NodeMetadata},
     fleet::{DrainNode, RecordVerdict, RegisterNode, proposal::Kind},
 };
+use navarch_reports::driver_report::DriverDown;
+use navarch_store::{
+    Author, FleetStore,
+    testing::{TestGroup, propose},
+};
 
 use super::*;
-use crate::{
-    agent::driver_report::DriverDown,
-    store::{
-        Author, FleetStore,
-        testing::{TestGroup, propose},
-    },
-};
 
 fn accept(store: &FleetStore, kind: Kind) {
     propose(store, kind, &Author::caller("agent")).unwrap();

@@ -4,16 +4,14 @@ use navarch_proto::{
     fleet::{ClearLost, proposal::Kind},
     timestamp::to_unix_ms,
 };
+use navarch_store::liveness::interval_hint_ms;
 use tonic::Status;
 
 use super::agent_author;
-use crate::{
-    api::call::{Answer, Call, register_after, require_node_id},
-    liveness::interval_hint_ms,
-};
+use crate::call::{Answer, Call, register_after, require_node_id};
 
 /// Remembers that the node is alive. Nothing enters the log, unless the node was lost.
-pub(in crate::api) async fn heartbeat(
+pub(crate) async fn heartbeat(
     call: Call,
     request: HeartbeatRequest,
 ) -> Result<Answer<HeartbeatResponse>, Status> {

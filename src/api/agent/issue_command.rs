@@ -8,10 +8,7 @@ use navarch_proto::{
 use tonic::{Code, Status};
 
 use super::drain_outcome::DrainOutcome;
-use crate::{
-    api::call::{Answer, Call, require_node_id, unknown_node},
-    config,
-};
+use crate::call::{Answer, Call, require_node_id, unknown_node};
 
 /// How long a drain may take unless the caller says otherwise: one hour.
 const DRAIN_DEADLINE_MS: u64 = 3_600_000;
@@ -19,7 +16,7 @@ const DRAIN_DEADLINE_MS: u64 = 3_600_000;
 /// Orders something of a node. Cordon, drain and uncordon are carried out by the state machine at once;
 /// the other types wait for the agent. The answer to a drain waits until the workload system took notice, and
 /// is its refusal where it refuses.
-pub(in crate::api) async fn issue_command(
+pub(crate) async fn issue_command(
     call: Call,
     request: IssueCommandRequest,
 ) -> Result<Answer<IssueCommandResponse>, Status> {
@@ -96,7 +93,7 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
 /// The parameter `deadline` as a LogTime: `1h` from now; `0` is none.
 fn deadline_ms(parameters: &BTreeMap<String, String>, now_ms: u64) -> Result<Option<u64>, Status> {
     let Some(text) = parameters.get("deadline") else { return Ok(None) };
-    let limit = config::parse_duration(text)
+    let limit = navarch_config::parse_duration(text)
         .map_err(|error| Status::invalid_argument(format!("parameter `deadline`: {error}")))?;
     let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
     Ok(Some(if limit_ms == 0 { 0 } else { now_ms.saturating_add(limit_ms) }))

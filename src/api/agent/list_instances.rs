@@ -2,13 +2,13 @@ use navarch_fleet::Instance;
 use navarch_proto::api::{InstanceState, ListInstancesRequest, ListInstancesResponse};
 use tonic::Status;
 
-use crate::api::{
+use crate::{
     call::{Answer, Call},
-    page::{known_enum, page},
+    paging::{known_enum, page},
 };
 
 /// Lists instances, ordered by id.
-pub(in crate::api) async fn list_instances(
+pub(crate) async fn list_instances(
     call: Call,
     request: ListInstancesRequest,
 ) -> Result<Answer<ListInstancesResponse>, Status> {

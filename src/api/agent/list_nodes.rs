@@ -2,13 +2,13 @@ use navarch_fleet::Node;
 use navarch_proto::api::{ListNodesRequest, ListNodesResponse, NodeStatus};
 use tonic::Status;
 
-use crate::api::{
+use crate::{
     call::{Answer, Call},
-    page::{known_enum, page},
+    paging::{known_enum, page},
 };
 
 /// Lists nodes, ordered by id.
-pub(in crate::api) async fn list_nodes(
+pub(crate) async fn list_nodes(
     call: Call,
     request: ListNodesRequest,
 ) -> Result<Answer<ListNodesResponse>, Status> {

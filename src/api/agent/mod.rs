@@ -32,6 +32,6 @@ pub(super) use self::{
 };
 
 /// Who a node call is journalled as.
-pub(super) fn agent_author(node_id: &str) -> crate::store::Author {
-    crate::store::Author::caller(format!("agent:{node_id}"))
+pub(super) fn agent_author(node_id: &str) -> navarch_store::Author {
+    navarch_store::Author::caller(format!("agent:{node_id}"))
 }

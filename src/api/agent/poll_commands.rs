@@ -2,12 +2,10 @@ use std::time::Duration;
 
 use navarch_fleet::CommandState;
 use navarch_proto::api::{PollCommandsRequest, PollCommandsResponse};
+use navarch_store::View;
 use tonic::Status;
 
-use crate::{
-    api::call::{Answer, Call, require_node_id, unknown_node},
-    store::View,
-};
+use crate::call::{Answer, Call, require_node_id, unknown_node};
 
 /// Longest wait for work.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
@@ -15,7 +13,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(30);
 const MARGIN: Duration = Duration::from_millis(500);
 
 /// Delivers what is not yet acknowledged, waiting for work until shortly before the caller's deadline.
-pub(in crate::api) async fn poll_commands(
+pub(crate) async fn poll_commands(
     call: Call,
     request: PollCommandsRequest,
 ) -> Result<Answer<PollCommandsResponse>, Status> {

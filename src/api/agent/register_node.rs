@@ -3,20 +3,17 @@ use navarch_proto::{
     api::{NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
     fleet::{RegisterNode, Settings, proposal::Kind},
 };
+use navarch_store::liveness::interval_hint_ms;
 use tonic::Status;
 
 use super::{agent_author, another_machine, gpu_driver};
 use crate::{
-    api::{
-        bought_machine,
-        call::{Answer, Call, require_node_id},
-        principal::Principal,
-    },
-    liveness::interval_hint_ms,
+    auth::{join_proof, principal::Principal},
+    call::{Answer, Call, require_node_id},
 };
 
 /// Creates or refreshes a node's record and tells the agent how to behave.
-pub(in crate::api) async fn register_node(
+pub(crate) async fn register_node(
     call: Call,
     mut request: RegisterNodeRequest,
 ) -> Result<Answer<RegisterNodeResponse>, Status> {
@@ -28,7 +25,7 @@ pub(in crate::api) async fn register_node(
         return Err(Status::already_exists(reason));
     }
     if let Some(order) = call.context.principal.order() {
-        bought_machine::name(&fleet, order, &mut request);
+        join_proof::name(&fleet, order, &mut request);
         if request.secret_hash.is_empty() {
             return Err(Status::invalid_argument(
                 "the proof that a machine was bought admits once: start its agent with --state-dir, so that it has a secret of its own",

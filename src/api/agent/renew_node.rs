@@ -5,13 +5,13 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::agent_author;
-use crate::api::{
+use crate::{
+    auth::principal::Principal,
     call::{Answer, Call, require_node_id},
-    principal::Principal,
 };
 
 /// Gives the node another secret, if it speaks for itself. Repeating it is harmless.
-pub(in crate::api) async fn renew_node(
+pub(crate) async fn renew_node(
     call: Call,
     request: RenewNodeRequest,
 ) -> Result<Answer<RenewNodeResponse>, Status> {

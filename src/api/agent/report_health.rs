@@ -1,18 +1,16 @@
 use navarch_fleet::LogTime;
+use navarch_health::Verdict;
 use navarch_proto::{
     api::{ReportHealthRequest, ReportHealthResponse},
     fleet::{RecordVerdict, RejectionCode, proposal::Kind},
 };
+use navarch_store::{Committed, ProposeError};
 use tonic::Status;
 
 use super::{agent_author, gpu_driver};
 use crate::{
-    api::{
-        call::{Answer, Call, require_node_id, unknown_node},
-        errors,
-    },
-    health::Verdict,
-    store::{Committed, ProposeError},
+    call::{Answer, Call, require_node_id, unknown_node},
+    errors,
 };
 
 /// How often a report is judged again because policy, node or history moved under it: of reports of one node at once, each
@@ -20,7 +18,7 @@ use crate::{
 const JUDGEMENTS: u32 = 8;
 
 /// Judges a report before the log, and logs the verdict.
-pub(in crate::api) async fn report_health(
+pub(crate) async fn report_health(
     call: Call,
     mut request: ReportHealthRequest,
 ) -> Result<Answer<ReportHealthResponse>, Status> {

@@ -8,13 +8,13 @@ use super::{
     administration::{name, record},
     list_replicas::replica,
 };
-use crate::api::{
+use crate::{
     call::{Answer, Call},
     errors,
 };
 
 /// Admits a waiting replica as a learner, and as a voter once it has caught up where that is asked for.
-pub(in crate::api) async fn add_replica(
+pub(crate) async fn add_replica(
     call: Call,
     request: AddReplicaRequest,
 ) -> Result<Answer<AddReplicaResponse>, Status> {

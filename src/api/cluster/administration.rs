@@ -7,18 +7,16 @@ use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration, proposal::Kind},
     peer::RelayedCall,
 };
+use navarch_store::Author;
 use tonic::Status;
 
 use crate::{
-    api::{
-        call::{Call, CallContext},
-        tell_leader::tell_leader,
-    },
-    store::Author,
+    call::{Call, CallContext},
+    dispatch::propose_at_leader::tell_leader,
 };
 
 /// The path under which the leader is told by another replica; it is no method of a public service.
-pub(in crate::api) const PATH: &str = "/navarch.internal/RecordAdministration";
+pub(crate) const PATH: &str = "/navarch.internal/RecordAdministration";
 /// How long it may take.
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -64,10 +62,7 @@ async fn relay(call: &Call, record: &RecordAdministration, level: u32) -> Result
 }
 
 /// Puts it into the log; on the leader only.
-pub(in crate::api) async fn propose(
-    call: &Call,
-    record: RecordAdministration,
-) -> Result<(), Status> {
+pub(crate) async fn propose(call: &Call, record: RecordAdministration) -> Result<(), Status> {
     let author = Author::caller(call.context.principal.name());
     call.propose(Kind::RecordAdministration(record), &author).await.map(drop)
 }

@@ -6,10 +6,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::administration::record;
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Raises the level of the group, or keeps it as it is.
-pub(in crate::api) async fn change_level(
+pub(crate) async fn change_level(
     call: Call,
     request: ChangeLevelRequest,
 ) -> Result<Answer<ChangeLevelResponse>, Status> {

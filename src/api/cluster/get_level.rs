@@ -3,10 +3,10 @@ use navarch_fleet::LogTime;
 use navarch_proto::api;
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// The level of the group, and what the next one waits for.
-pub(in crate::api) async fn get_level(
+pub(crate) async fn get_level(
     call: Call,
     _: api::GetLevelRequest,
 ) -> Result<Answer<api::GetLevelResponse>, Status> {

@@ -3,12 +3,12 @@ use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo}
 use tonic::Status;
 
 use crate::{
-    api::call::{Answer, Api, Call},
+    call::{Answer, Api, Call},
     redundancy,
 };
 
 /// Lists the group's replicas as this one sees them; the leader sees their progress.
-pub(in crate::api) async fn list_replicas(
+pub(crate) async fn list_replicas(
     call: Call,
     _: ListReplicasRequest,
 ) -> Result<Answer<ListReplicasResponse>, Status> {
@@ -18,7 +18,7 @@ pub(in crate::api) async fn list_replicas(
 
 impl Api {
     /// Returns the replicas and their states as this replica sees them.
-    pub(in crate::api) fn replica_list(&self) -> ListReplicasResponse {
+    pub(crate) fn replica_list(&self) -> ListReplicasResponse {
         let status = self.replica().status();
         let mut group = ListReplicasResponse {
             replicas: status.replicas.iter().map(|replica| info(replica, status.term)).collect(),

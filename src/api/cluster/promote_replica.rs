@@ -9,13 +9,13 @@ use super::{
     administration::{name, record},
     list_replicas::replica,
 };
-use crate::api::{
+use crate::{
     call::{Answer, Call},
     errors,
 };
 
 /// Makes a learner a voter once it has caught up.
-pub(in crate::api) async fn promote_replica(
+pub(crate) async fn promote_replica(
     call: Call,
     request: PromoteReplicaRequest,
 ) -> Result<Answer<PromoteReplicaResponse>, Status> {

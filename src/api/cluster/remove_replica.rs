@@ -6,13 +6,13 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::administration::{name, record};
-use crate::api::{
+use crate::{
     call::{Answer, Call},
     errors,
 };
 
 /// Removes a replica from the group for good.
-pub(in crate::api) async fn remove_replica(
+pub(crate) async fn remove_replica(
     call: Call,
     request: RemoveReplicaRequest,
 ) -> Result<Answer<RemoveReplicaResponse>, Status> {

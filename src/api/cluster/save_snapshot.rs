@@ -6,11 +6,11 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::administration::record;
-use crate::api::{call::Call, errors};
+use crate::{call::Call, errors};
 
 /// Streams everything that this replica has applied, as a file: no less than what was acknowledged before the call,
 /// unless a stale answer was asked for.
-pub(in crate::api) async fn save_snapshot(
+pub(crate) async fn save_snapshot(
     call: Call,
     _: SaveSnapshotRequest,
 ) -> Result<impl Stream<Item = Result<SaveSnapshotResponse, Status>> + Send + use<>, Status> {

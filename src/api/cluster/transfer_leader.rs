@@ -6,13 +6,13 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::administration::{name, record};
-use crate::api::{
+use crate::{
     call::{Answer, Call},
     errors,
 };
 
 /// Hands leadership to another voter.
-pub(in crate::api) async fn transfer_leader(
+pub(crate) async fn transfer_leader(
     call: Call,
     request: TransferLeaderRequest,
 ) -> Result<Answer<TransferLeaderResponse>, Status> {

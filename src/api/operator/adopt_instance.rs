@@ -11,6 +11,7 @@ use navarch_proto::{
     api::{AdoptInstanceRequest, AdoptInstanceResponse},
     fleet::{AdoptMachine, ScalePool, proposal::Kind},
 };
+use navarch_provider::{Machine, MachineState, Provider, ProviderError, drift, labels};
 use tonic::Status;
 
 use super::{
@@ -18,17 +19,14 @@ use super::{
     providers::{provider, refused, within},
 };
 use crate::{
-    api::{
-        call::{Answer, Call},
-        errors::from_rejection,
-    },
-    provider::{Machine, MachineState, Provider, ProviderError, drift, labels},
+    call::{Answer, Call},
+    errors::from_rejection,
 };
 
 /// The feature level from which one log entry adopts a machine.
 const LEVEL: u32 = 2;
 
-pub(in crate::api) async fn adopt_instance(
+pub(crate) async fn adopt_instance(
     call: Call,
     request: AdoptInstanceRequest,
 ) -> Result<Answer<AdoptInstanceResponse>, Status> {

@@ -1,7 +1,7 @@
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::api::AdoptMode;
 
-use crate::api::call::Api;
+use crate::call::Api;
 
 /// Node ids in an answer at most.
 const MAX_IDS: usize = 20;

@@ -1,17 +1,14 @@
 use std::collections::BTreeSet;
 
 use navarch_fleet::FleetState;
+use navarch_health::Policy;
 use navarch_proto::{
     api::{ApplyFleetRequest, ApplyFleetResponse, TokenRole},
     fleet::{ApplyFleetSpec, Bootstrap, FleetSpec, NotifierSpec, ProviderSpec, proposal::Kind},
 };
 use tonic::Status;
 
-use crate::{
-    api::call::{Answer, Call},
-    config,
-    health::Policy,
-};
+use crate::call::{Answer, Call};
 
 /// The options of a provider that an operator may change. All others are for admins, so that a new option is covered too.
 const OPERATOR_OPTIONS: [&str; 10] = [
@@ -28,12 +25,13 @@ const OPERATOR_OPTIONS: [&str; 10] = [
 ];
 
 /// Replaces the fleet's configuration by a file's, or tells what that would change.
-pub(in crate::api) async fn apply_fleet(
+pub(crate) async fn apply_fleet(
     call: Call,
     request: ApplyFleetRequest,
 ) -> Result<Answer<ApplyFleetResponse>, Status> {
-    let wanted = config::parse_fleet_with(&request.yaml, &request.policy_yaml, &request.files)
-        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let wanted =
+        navarch_config::parse_fleet_with(&request.yaml, &request.policy_yaml, &request.files)
+            .map_err(|error| Status::invalid_argument(error.to_string()))?;
     // A policy that does not compile must never enter the log.
     let policy = Policy::compile(&wanted.policy_yaml, 0)
         .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
@@ -49,7 +47,7 @@ pub(in crate::api) async fn apply_fleet(
     let present = view.fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     require_known_destinations(&call, &present, &wanted)?;
     let left = |block: &str, name: &str| left(&view.fleet, (block, name), request.force);
-    let changes = config::diff_telling(&present, &wanted, left);
+    let changes = navarch_config::diff_telling(&present, &wanted, left);
     // A retry asks the log even then: the first attempt may be what changed it.
     if request.dry_run || (changes.is_empty() && !call.context.may_be_retry) {
         let message = ApplyFleetResponse { changes, applied: false };
@@ -193,7 +191,7 @@ mod destination_tests {
             let text = format!(
                 "providers: {{c: {{type: fake}}}}\npools: {{a: {{provider: c, instance_type: t, max_nodes: 1, {key}}}}}"
             );
-            destinations(&crate::config::parse(&text, "fleet.yaml").unwrap().fleet)
+            destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)
         };
         for key in [
             "notifier: {type: slurm, slurm: {url: 'http://slurm.example', token_env: T}}",
@@ -211,7 +209,7 @@ mod destination_tests {
     fn hosts_and_images_are_for_admins() {
         let of = |provider: &str| {
             let text = format!("providers: {{c: {{{provider}}}}}");
-            destinations(&crate::config::parse(&text, "fleet.yaml").unwrap().fleet)
+            destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)
         };
         let hosts =
             "type: static, ssh_known_hosts_path: /k, hosts: [{address: a, instance_type: t}]";

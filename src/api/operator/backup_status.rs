@@ -3,7 +3,7 @@ use std::sync::Arc;
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::api::BackupStatus;
 
-use crate::api::call::Api;
+use crate::call::Api;
 
 /// What came of the schedule; none: there never was a backup, and none has failed.
 pub(super) fn backup_status(api: &Api, fleet: &FleetState) -> Option<BackupStatus> {

@@ -4,10 +4,10 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Clears the unhealthy verdicts that stand by one rule or check.
-pub(in crate::api) async fn clear_rule_verdicts(
+pub(crate) async fn clear_rule_verdicts(
     call: Call,
     request: ClearRuleVerdictsRequest,
 ) -> Result<Answer<ClearRuleVerdictsResponse>, Status> {

@@ -6,7 +6,7 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::adopt_mode::unknown_agents;
-use crate::api::call::{Answer, Api, Call};
+use crate::call::{Answer, Api, Call};
 
 /// The controller that lists the providers, as its reports name it.
 const ADOPTER: &str = "adopter";
@@ -14,7 +14,7 @@ const ADOPTER: &str = "adopter";
 const MAX_LINES: usize = 1_000;
 
 /// Releases a fleet that was restored from a snapshot, or tells what would follow.
-pub(in crate::api) async fn end_adoption(
+pub(crate) async fn end_adoption(
     call: Call,
     request: EndAdoptionRequest,
 ) -> Result<Answer<EndAdoptionResponse>, Status> {

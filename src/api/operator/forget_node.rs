@@ -4,10 +4,10 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::call::{Answer, Call, require_node_id};
+use crate::call::{Answer, Call, require_node_id};
 
 /// Removes a standalone or terminated node from the records.
-pub(in crate::api) async fn forget_node(
+pub(crate) async fn forget_node(
     call: Call,
     request: ForgetNodeRequest,
 ) -> Result<Answer<ForgetNodeResponse>, Status> {
@@ -19,7 +19,7 @@ pub(in crate::api) async fn forget_node(
 }
 
 /// Lets a node's machine register with another secret.
-pub(in crate::api) async fn reset_node_secret(
+pub(crate) async fn reset_node_secret(
     call: Call,
     request: ResetNodeSecretRequest,
 ) -> Result<Answer<ResetNodeSecretResponse>, Status> {

@@ -5,10 +5,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::list_given_up_gpus::info;
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Lets a GPU back that was given up on.
-pub(in crate::api) async fn forgive_gpu(
+pub(crate) async fn forgive_gpu(
     call: Call,
     request: ForgiveGpuRequest,
 ) -> Result<Answer<ForgiveGpuResponse>, Status> {

@@ -1,10 +1,10 @@
 use navarch_proto::api::{GetCommandRequest, GetCommandResponse};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Reads one node command with its result.
-pub(in crate::api) async fn get_command(
+pub(crate) async fn get_command(
     call: Call,
     request: GetCommandRequest,
 ) -> Result<Answer<GetCommandResponse>, Status> {

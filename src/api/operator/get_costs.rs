@@ -7,13 +7,13 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::{
+use crate::{
     call::{Answer, Call},
-    page::known_enum,
+    paging::known_enum,
 };
 
 /// What machines cost, by day, month, pool or provider.
-pub(in crate::api) async fn get_costs(
+pub(crate) async fn get_costs(
     call: Call,
     request: GetCostsRequest,
 ) -> Result<Answer<GetCostsResponse>, Status> {

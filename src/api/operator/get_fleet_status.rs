@@ -5,6 +5,7 @@ use navarch_proto::{
     api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
     fleet::RuleRemarkKind,
 };
+use navarch_store::View;
 use tonic::Status;
 
 use super::{
@@ -12,10 +13,7 @@ use super::{
     backup_status::backup_status,
     list_breakers::line,
 };
-use crate::{
-    api::call::{Answer, Api, Call},
-    store::View,
-};
+use crate::call::{Answer, Api, Call};
 
 /// Nodes that want attention, in an answer at most.
 const MAX_UNHEALTHY: usize = 20;
@@ -24,7 +22,7 @@ const MAX_UNHEALTHY: usize = 20;
 const MAX_NAMED: usize = 5;
 
 /// One screen about the fleet, as far as this replica knows.
-pub(in crate::api) async fn get_fleet_status(
+pub(crate) async fn get_fleet_status(
     call: Call,
     request: GetFleetStatusRequest,
 ) -> Result<Answer<GetFleetStatusResponse>, Status> {

@@ -2,10 +2,10 @@ use navarch_fleet::{GpuIncident, LogTime};
 use navarch_proto::api::{GetGpuHistoryRequest, GetGpuHistoryResponse};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// What happened to a GPU, and where it is now.
-pub(in crate::api) async fn get_gpu_history(
+pub(crate) async fn get_gpu_history(
     call: Call,
     request: GetGpuHistoryRequest,
 ) -> Result<Answer<GetGpuHistoryResponse>, Status> {

@@ -2,10 +2,10 @@ use navarch_fleet::LogTime;
 use navarch_proto::api::{GetNodeMetricsRequest, GetNodeMetricsResponse, NodeMetrics};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call, require_node_id};
+use crate::call::{Answer, Call, require_node_id};
 
 /// What a node's last heartbeat said of its GPUs; the leader knows it.
-pub(in crate::api) async fn get_node_metrics(
+pub(crate) async fn get_node_metrics(
     call: Call,
     request: GetNodeMetricsRequest,
 ) -> Result<Answer<GetNodeMetricsResponse>, Status> {

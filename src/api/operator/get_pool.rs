@@ -1,15 +1,13 @@
 use navarch_fleet::{FleetState, Pool};
 use navarch_proto::api::{GetPoolRequest, GetPoolResponse, PoolInfo};
+use navarch_provider::drift::drifted;
+use navarch_scaling::Autoscalers;
 use tonic::Status;
 
-use crate::{
-    api::call::{Answer, Call},
-    provider::drift::drifted,
-    scaling::Autoscalers,
-};
+use crate::call::{Answer, Call};
 
 /// Reads one pool.
-pub(in crate::api) async fn get_pool(
+pub(crate) async fn get_pool(
     call: Call,
     request: GetPoolRequest,
 ) -> Result<Answer<GetPoolResponse>, Status> {

@@ -7,10 +7,10 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Lists every breaker that there could be, the fleet's first.
-pub(in crate::api) async fn list_breakers(
+pub(crate) async fn list_breakers(
     call: Call,
     _: ListBreakersRequest,
 ) -> Result<Answer<ListBreakersResponse>, Status> {

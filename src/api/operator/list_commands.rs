@@ -1,10 +1,10 @@
 use navarch_proto::api::{ListCommandsRequest, ListCommandsResponse};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call, require_node_id, unknown_node};
+use crate::call::{Answer, Call, require_node_id, unknown_node};
 
 /// Lists a node's commands, oldest first.
-pub(in crate::api) async fn list_commands(
+pub(crate) async fn list_commands(
     call: Call,
     request: ListCommandsRequest,
 ) -> Result<Answer<ListCommandsResponse>, Status> {

@@ -7,7 +7,7 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Events in an answer unless the caller says otherwise.
 const DEFAULT_LIMIT: u32 = 1_000;
@@ -15,7 +15,7 @@ const DEFAULT_LIMIT: u32 = 1_000;
 const MAX_LIMIT: u32 = 10_000;
 
 /// Reads the journal from an index on.
-pub(in crate::api) async fn list_events(
+pub(crate) async fn list_events(
     call: Call,
     request: ListEventsRequest,
 ) -> Result<Answer<ListEventsResponse>, Status> {

@@ -2,10 +2,10 @@ use navarch_fleet::{LogTime, QuarantinedGpu};
 use navarch_proto::api::{GivenUpGpuInfo, ListGivenUpGpusRequest, ListGivenUpGpusResponse};
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Lists the GPUs that machines were given up on for, ordered by UUID.
-pub(in crate::api) async fn list_given_up_gpus(
+pub(crate) async fn list_given_up_gpus(
     call: Call,
     _: ListGivenUpGpusRequest,
 ) -> Result<Answer<ListGivenUpGpusResponse>, Status> {

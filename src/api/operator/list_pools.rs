@@ -2,10 +2,10 @@ use navarch_proto::api::{ListPoolsRequest, ListPoolsResponse};
 use tonic::Status;
 
 use super::get_pool::shown;
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Lists pools, ordered by name.
-pub(in crate::api) async fn list_pools(
+pub(crate) async fn list_pools(
     call: Call,
     _: ListPoolsRequest,
 ) -> Result<Answer<ListPoolsResponse>, Status> {

@@ -31,7 +31,8 @@ mod terminate_instance;
 mod tokens;
 mod watch_events;
 
-pub(crate) use self::providers::ProviderSource;
+#[doc(hidden)]
+pub use self::providers::ProviderSource;
 pub(super) use self::{
     adopt_instance::adopt_instance,
     apply_fleet::apply_fleet,

@@ -8,10 +8,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::list_breakers::{named, wire_scope};
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Forces a breaker closed or open for a while.
-pub(in crate::api) async fn override_breaker(
+pub(crate) async fn override_breaker(
     call: Call,
     request: OverrideBreakerRequest,
 ) -> Result<Answer<OverrideBreakerResponse>, Status> {
@@ -33,7 +33,7 @@ pub(in crate::api) async fn override_breaker(
 }
 
 /// Ends an override.
-pub(in crate::api) async fn reset_breaker(
+pub(crate) async fn reset_breaker(
     call: Call,
     request: ResetBreakerRequest,
 ) -> Result<Answer<ResetBreakerResponse>, Status> {

@@ -8,10 +8,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::get_pool::pool_info;
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Pauses a pool, or resumes it.
-pub(in crate::api) async fn pause_pool(
+pub(crate) async fn pause_pool(
     call: Call,
     request: PausePoolRequest,
 ) -> Result<Answer<PausePoolResponse>, Status> {
@@ -33,7 +33,7 @@ pub(in crate::api) async fn pause_pool(
 }
 
 /// The level of the group that a request needs: a leader at level 0 would pause without an end.
-pub(in crate::api) fn level_of_pause(frame: &Bytes) -> u32 {
+pub(crate) fn level_of_pause(frame: &Bytes) -> u32 {
     let request = frame::decode::<PausePoolRequest>(frame.clone());
     request.map_or(0, |request| u32::from(request.duration_ms != 0))
 }

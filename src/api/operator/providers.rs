@@ -10,23 +10,21 @@ use navarch_proto::{
     },
     fleet::ProviderSpec,
 };
+use navarch_provider::{InstanceType, Provider, ProviderError, labels};
 use tonic::Status;
 
 use super::adopt_mode::cluster_id;
-use crate::{
-    api::call::{Answer, Call},
-    provider::{InstanceType, Provider, ProviderError, labels},
-};
+use crate::call::{Answer, Call};
 
 /// Makes the provider that a configuration names, or says why it cannot be called.
-pub(crate) type ProviderSource =
+pub type ProviderSource =
     Arc<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
 
 /// How long a provider may take to answer a person.
 const PATIENCE: Duration = Duration::from_secs(25);
 
 /// Lists what a provider rents out.
-pub(in crate::api) async fn list_instance_types(
+pub(crate) async fn list_instance_types(
     call: Call,
     request: ListInstanceTypesRequest,
 ) -> Result<Answer<ListInstanceTypesResponse>, Status> {
@@ -53,7 +51,7 @@ fn info(provider: &str, one: InstanceType) -> InstanceTypeInfo {
 }
 
 /// Tries what Navarch needs of a provider, and buys nothing.
-pub(in crate::api) async fn check_provider(
+pub(crate) async fn check_provider(
     call: Call,
     request: CheckProviderRequest,
 ) -> Result<Answer<CheckProviderResponse>, Status> {

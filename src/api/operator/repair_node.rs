@@ -6,10 +6,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::explain::next_repair;
-use crate::api::call::{Answer, Call, require_node_id, unknown_node};
+use crate::call::{Answer, Call, require_node_id, unknown_node};
 
 /// Has a node repaired now: it is unhealthy by an operator's word, and what follows is what follows from any such verdict.
-pub(in crate::api) async fn repair_node(
+pub(crate) async fn repair_node(
     call: Call,
     request: RepairNodeRequest,
 ) -> Result<Answer<RepairNodeResponse>, Status> {

@@ -3,16 +3,14 @@ use navarch_proto::{
     api::{ReportPoolMetricsRequest, ReportPoolMetricsResponse},
     fleet::{RecordPoolMetrics, proposal::Kind},
 };
+use navarch_store::Author;
 use tonic::Status;
 
-use crate::{
-    api::call::{Answer, Call},
-    store::Author,
-};
+use crate::call::{Answer, Call};
 
 /// Keeps a pool's figures until they expire. The call is idempotent by nature, and may come every few seconds
 /// for each pool, so its outcome is not remembered.
-pub(in crate::api) async fn report_pool_metrics(
+pub(crate) async fn report_pool_metrics(
     call: Call,
     request: ReportPoolMetricsRequest,
 ) -> Result<Answer<ReportPoolMetricsResponse>, Status> {

@@ -5,10 +5,10 @@ use navarch_proto::{
 use tonic::Status;
 
 use super::get_pool::pool_info;
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Lets a pool order machines at once again.
-pub(in crate::api) async fn retry_pool(
+pub(crate) async fn retry_pool(
     call: Call,
     request: RetryPoolRequest,
 ) -> Result<Answer<RetryPoolResponse>, Status> {

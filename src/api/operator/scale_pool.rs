@@ -7,22 +7,20 @@ use navarch_proto::{
     fleet::{ScalePool, proposal::Kind},
     frame,
 };
+use navarch_scaling::{removal_order, surplus};
 use tonic::Status;
 
 use super::get_pool::pool_info;
 use crate::{
-    api::{
-        call::{Answer, Api, Call},
-        errors::from_rejection,
-    },
-    scaling::{removal_order, surplus},
+    call::{Answer, Api, Call},
+    errors::from_rejection,
 };
 
 /// How long a manual target holds the autoscaler off unless the caller says otherwise: one hour.
 const DEFAULT_HOLD_MS: u64 = 3_600_000;
 
 /// Sets a pool's target within its limits, or tells which machines would go.
-pub(in crate::api) async fn scale_pool(
+pub(crate) async fn scale_pool(
     call: Call,
     request: ScalePoolRequest,
 ) -> Result<Answer<ScalePoolResponse>, Status> {
@@ -65,7 +63,7 @@ fn leaving(api: &Api, fleet: &FleetState, request: &ScalePoolRequest) -> Vec<Sur
 }
 
 /// The level of the group that a request needs: a leader at level 0 would scale the pool for a dry run, too.
-pub(in crate::api) fn level_of_scale(frame: &Bytes) -> u32 {
+pub(crate) fn level_of_scale(frame: &Bytes) -> u32 {
     let request = frame::decode::<ScalePoolRequest>(frame.clone());
     request.map_or(0, |request| u32::from(request.dry_run || !request.reason.is_empty()))
 }

@@ -6,13 +6,13 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::{
+use crate::{
     agent::require_instance,
     call::{Answer, Call},
 };
 
 /// Gives a machine back. One whose node may have work stays unless the caller insists.
-pub(in crate::api) async fn terminate_instance(
+pub(crate) async fn terminate_instance(
     call: Call,
     request: TerminateInstanceRequest,
 ) -> Result<Answer<TerminateInstanceResponse>, Status> {
@@ -51,6 +51,6 @@ fn require_no_work(fleet: &FleetState, instance: &Instance) -> Result<(), Status
 }
 
 /// A leader of the release before does not have the method.
-pub(in crate::api) fn level_of_termination(_: &Bytes) -> u32 {
+pub(crate) fn level_of_termination(_: &Bytes) -> u32 {
     1
 }

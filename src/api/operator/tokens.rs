@@ -11,10 +11,10 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Admits whoever has a secret.
-pub(in crate::api) async fn create_token(
+pub(crate) async fn create_token(
     call: Call,
     request: CreateTokenRequest,
 ) -> Result<Answer<CreateTokenResponse>, Status> {
@@ -48,7 +48,7 @@ fn require_present_secret(call: &Call) -> Result<(), Status> {
 }
 
 /// Gives a token another secret. Everybody may do that to their own, which then lives no longer than it would have.
-pub(in crate::api) async fn rotate_token(
+pub(crate) async fn rotate_token(
     call: Call,
     request: RotateTokenRequest,
 ) -> Result<Answer<RotateTokenResponse>, Status> {
@@ -84,7 +84,7 @@ pub(in crate::api) async fn rotate_token(
 }
 
 /// Admits nobody by a token any more.
-pub(in crate::api) async fn revoke_token(
+pub(crate) async fn revoke_token(
     call: Call,
     request: RevokeTokenRequest,
 ) -> Result<Answer<RevokeTokenResponse>, Status> {
@@ -96,7 +96,7 @@ pub(in crate::api) async fn revoke_token(
 }
 
 /// All tokens, by name, without anything that admits.
-pub(in crate::api) async fn list_tokens(
+pub(crate) async fn list_tokens(
     call: Call,
     _: ListTokensRequest,
 ) -> Result<Answer<ListTokensResponse>, Status> {
@@ -107,7 +107,7 @@ pub(in crate::api) async fn list_tokens(
 }
 
 /// Who calls, and what the caller may do.
-pub(in crate::api) async fn who_am_i(
+pub(crate) async fn who_am_i(
     call: Call,
     _: WhoAmIRequest,
 ) -> Result<Answer<WhoAmIResponse>, Status> {

@@ -5,22 +5,20 @@ use futures::{Stream, StreamExt as _};
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, Instant};
 use navarch_proto::api::{FleetEvent, WatchEventsRequest};
+use navarch_store::PacedViews;
 use prost::Message as _;
 use tonic::Status;
 
 use super::list_events::{Wanted, check_happened, check_kept};
 use crate::{
-    api::{
-        call::{Call, Consistency},
-        principal::Principal,
-        watchers::{MOST_EVENTS, SHORTEST_REST, WatcherGuard, Watchers, framed},
-    },
-    store::PacedViews,
+    auth::principal::Principal,
+    call::{Call, Consistency},
+    watchers::{MOST_EVENTS, SHORTEST_REST, WatcherGuard, Watchers, framed},
 };
 
 /// Follows the journal, as gRPC frames with any number of events each. The journal is state, so a watch resumed on any
 /// replica misses and repeats nothing.
-pub(in crate::api) async fn watch_event_frames(
+pub(crate) async fn watch_event_frames(
     call: Call,
     request: WatchEventsRequest,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + use<>, Status> {
@@ -37,7 +35,7 @@ pub(in crate::api) async fn watch_event_frames(
 }
 
 /// The same, event by event.
-pub(in crate::api) async fn watch_events(
+pub(crate) async fn watch_events(
     call: Call,
     request: WatchEventsRequest,
 ) -> Result<impl Stream<Item = Result<FleetEvent, Status>> + Send + use<>, Status> {

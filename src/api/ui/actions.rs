@@ -29,11 +29,11 @@ use super::{
     page::{PATIENCE, Seen},
     words,
 };
-use crate::api::{
+use crate::{
+    auth::principal::Principal,
     call::{CallContext, Consistency},
+    dispatch::routes,
     errors::from_read,
-    principal::Principal,
-    routes,
 };
 
 const ISSUE_COMMAND: &str = "/navarch.ControlPlaneService/IssueCommand";

@@ -4,10 +4,10 @@ use std::fmt::Write as _;
 
 use maud::{Markup, html};
 
-use crate::api::day::Sample;
+use crate::metrics::pool_history::Sample;
 
 /// One unit of the picture is one sample.
-const WIDTH: usize = crate::api::day::SAMPLES;
+const WIDTH: usize = crate::metrics::pool_history::SAMPLES;
 const HEIGHT: f64 = 36.0;
 
 pub(super) fn chart(samples: &[Option<Sample>], is_tall: bool) -> Markup {

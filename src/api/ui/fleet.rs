@@ -13,7 +13,7 @@ use super::{
     square::{Square, band, is_booting, unit},
     words::{counted, foreign, money, number, pool_url},
 };
-use crate::api::day::busy;
+use crate::metrics::pool_history::busy;
 
 /// What the address of the fleet's page may say.
 #[derive(Debug, Default, Deserialize)]

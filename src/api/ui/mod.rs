@@ -47,7 +47,7 @@ use serde::Deserialize;
 use tonic::{Code, Status};
 
 use self::{page::Seen, shared::SharedPages, words::in_query};
-use super::{call::Api, dispatcher::Dispatcher, gate::TokenGate};
+use super::{auth::authorizer::TokenGate, call::Api, dispatch::dispatcher::Dispatcher};
 
 /// Nothing but our own style sheet, script and forms: a text that got out of its place can do nothing.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
@@ -93,7 +93,7 @@ async fn lead_browsers(uri: Uri, headers: HeaderMap) -> Response {
     if accepts.is_some_and(|accepts| accepts.contains("text/html")) {
         return Redirect::to("/ui/").into_response();
     }
-    super::connect::nothing_at(&uri).into_response()
+    navarch_connect::nothing_at(&uri).into_response()
 }
 
 async fn with_policy(request: Request, next: Next) -> Response {

@@ -8,17 +8,14 @@ use std::{
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use navarch_fleet::{FleetState, LogTime, Node, NodeNumber};
+use navarch_store::{View, liveness::timeout_ms};
 
 use super::{
     assets,
     square::Square,
     words::{foreign, number, since},
 };
-use crate::{
-    api::{call::Api, principal::Principal},
-    liveness::timeout_ms,
-    store::View,
-};
+use crate::{auth::principal::Principal, call::Api};
 
 const LOGO: &str = r#"<svg viewBox="0 0 17 15" aria-hidden="true"><path d="M1 15V0h3.8l7.4 10V0H16v15h-3.8L4.8 5v10z"/></svg>"#;
 /// A digest tells a follower of heartbeats so much later at most.
@@ -64,7 +61,8 @@ impl Seen {
     /// Whether a node that is not lost yet has been silent for longer than it should.
     pub(super) fn is_silent(&self, node: &Node) -> bool {
         let settings = self.fleet.settings();
-        let interval_ms = crate::liveness::interval_hint_ms(settings, self.fleet.node_count());
+        let interval_ms =
+            navarch_store::liveness::interval_hint_ms(settings, self.fleet.node_count());
         let limit_ms = timeout_ms(settings, interval_ms) + DIGEST_MS;
         !node.is_gone() && self.heard_at(node).plus_ms(limit_ms) < self.now
     }

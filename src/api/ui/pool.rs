@@ -57,11 +57,11 @@ pub(super) fn pool(seen: &Seen, pool: &Pool) -> Markup {
 
 fn use_of(seen: &Seen, name: &str) -> Markup {
     html! {
-        figcaption { span { "Use of its GPUs" } b { @match crate::api::day::busy(&seen.api, name) {
+        figcaption { span { "Use of its GPUs" } b { @match crate::metrics::pool_history::busy(&seen.api, name) {
             Some(busy) => { (busy) " %" },
             None => "not told",
         } } }
-        (bar(crate::api::day::busy(&seen.api, name).map_or(0, u32::from)))
+        (bar(crate::metrics::pool_history::busy(&seen.api, name).map_or(0, u32::from)))
     }
 }
 

@@ -9,8 +9,8 @@ use secrecy::{ExposeSecret as _, SecretString};
 use subtle::ConstantTimeEq as _;
 use tonic::Status;
 
-use crate::api::{
-    gate::TokenGate,
+use crate::auth::{
+    authorizer::TokenGate,
     principal::{Principal, TOKEN_PREFIX},
 };
 

@@ -16,7 +16,7 @@ use super::{
     page::Seen,
     replicas,
 };
-use crate::api::{frame::APPLIED_INDEX, principal::Principal};
+use crate::{auth::principal::Principal, dispatch::frame::APPLIED_INDEX};
 
 /// For so long a page is shown again, and for so many times what it took to make: a twentieth of a core at most.
 const LASTS: Duration = Duration::from_secs(2);

@@ -7,10 +7,10 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
 };
 use maud::{Markup, html};
+use navarch_connect::listener::ClientAddress;
 use serde::Deserialize;
 
 use super::{Ui, actions::check_origin, page::bare, session, words::foreign};
-use crate::api::listener::ClientAddress;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]

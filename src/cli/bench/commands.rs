@@ -1,6 +1,10 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::Args;
+use navarch_client::{
+    CallError, CallOptions, Client,
+    rpc::{AckCommand, GetCommand, IssueCommand, PollCommands},
+};
 use navarch_host::{Clock, TaskHandle};
 use navarch_proto::api;
 
@@ -8,13 +12,7 @@ use super::{
     heartbeats::{node_id, register},
     load::{Load, Schedule, Spacing},
 };
-use crate::{
-    cli::{duration, failure::Failure, invocation::Invocation, output::message},
-    client::{
-        CallError, CallOptions, Client,
-        rpc::{AckCommand, GetCommand, IssueCommand, PollCommands},
-    },
-};
+use crate::{duration, failure::Failure, invocation::Invocation, output::message};
 
 /// Nodes at most: each has a poll open, and replicas take about two hundred calls on each of eight connections.
 const MOST_NODES: usize = 4_000;

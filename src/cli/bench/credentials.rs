@@ -1,19 +1,17 @@
 use std::{hint::black_box, time::Duration};
 
 use clap::Args;
+use navarch_api::is_node_secret;
 use navarch_host::{Clock, FakeClock};
 use navarch_proto::{
     api::RegisterNodeRequest,
     fleet::{RegisterNode, SetLevel, proposal::Kind},
 };
+use navarch_store::{Author, FleetStore};
 use serde_json::json;
 
 use super::controllers::fleet::{local_store, propose};
-use crate::{
-    api::is_node_secret,
-    cli::{duration, failure::Failure, invocation::Invocation, output::Format},
-    store::{Author, FleetStore},
-};
+use crate::{duration, failure::Failure, invocation::Invocation, output::Format};
 
 /// `navarch bench credentials`
 #[derive(Clone, Debug, Args)]

@@ -7,16 +7,14 @@ use std::{
 };
 
 use clap::Args;
+use navarch_agent::{Agent, AgentConfig, client_options, gpu::FakeGpus};
+use navarch_client::{CallError, Client, ClientOptions, rpc::GetNode};
 use navarch_proto::api::{GetNodeRequest, NodeStatus};
 use tokio_util::sync::CancellationToken;
 
 use super::load::{Load, Schedule, Spacing};
 use crate::{
-    agent::{Agent, AgentConfig, client_options, gpu::FakeGpus},
-    cli::{
-        agent::agent_token, duration, failure::Failure, invocation::Invocation, output::message,
-    },
-    client::{CallError, Client, ClientOptions, rpc::GetNode},
+    agent::agent_token, duration, failure::Failure, invocation::Invocation, output::message,
 };
 
 /// Agents at most: each has threads and connections of its own.

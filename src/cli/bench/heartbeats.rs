@@ -1,19 +1,17 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::Args;
+use navarch_client::{
+    Client,
+    rpc::{Heartbeat, RegisterNode},
+};
 use navarch_proto::api;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost_types::Timestamp;
 use secrecy::SecretString;
 
 use super::load::{Load, Schedule, Spacing};
-use crate::{
-    cli::{duration, failure::Failure, invocation::Invocation, output::message},
-    client::{
-        Client,
-        rpc::{Heartbeat, RegisterNode},
-    },
-};
+use crate::{duration, failure::Failure, invocation::Invocation, output::message};
 
 /// GPUs of a node.
 const GPUS: i32 = 8;

@@ -6,18 +6,16 @@ use std::{
     time::Duration,
 };
 
+use navarch_client::{CallError, CallOptions, Client, Rpc};
 use navarch_host::{Clock, Instant, Spawner, TaskHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::{measure::Measure, report::Report};
 use crate::{
-    cli::{
-        failure::{Failure, FailureKind},
-        invocation::Invocation,
-        output::{Progress, message},
-        signals,
-    },
-    client::{CallError, CallOptions, Client, Rpc},
+    failure::{Failure, FailureKind},
+    invocation::Invocation,
+    output::{Progress, message},
+    signals,
 };
 
 /// How often progress is told.

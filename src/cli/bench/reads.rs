@@ -1,13 +1,11 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::{Args, ValueEnum};
+use navarch_client::rpc::{GetNode, ListNodes, RegisterNode};
 use navarch_proto::api;
 
 use super::load::Load;
-use crate::{
-    cli::{duration, failure::Failure, invocation::Invocation},
-    client::rpc::{GetNode, ListNodes, RegisterNode},
-};
+use crate::{duration, failure::Failure, invocation::Invocation};
 
 /// How many different nodes are read.
 const NODES: u32 = 1_000;

@@ -2,7 +2,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::cli::{failure::Failure, output::Format, output::Printer};
+use crate::{
+    failure::Failure,
+    output::{Format, Printer},
+};
 
 /// The result of a load, as the command-line contract has it.
 #[derive(Clone, Debug, PartialEq, Serialize)]

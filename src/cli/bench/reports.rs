@@ -1,16 +1,14 @@
 use std::{sync::Arc, time::Duration};
 
 use clap::Args;
+use navarch_client::{Client, rpc::ReportHealth};
 use navarch_proto::api;
 
 use super::{
     heartbeats::{node_id, register},
     load::{Load, Schedule, Spacing},
 };
-use crate::{
-    cli::{duration, failure::Failure, invocation::Invocation, output::message},
-    client::{Client, rpc::ReportHealth},
-};
+use crate::{duration, failure::Failure, invocation::Invocation, output::message};
 
 /// Reports in flight at a time; when all are, the next ones wait, and their latency counts the wait.
 const REPORTS: usize = 1_024;
@@ -123,8 +121,9 @@ fn events(text: &str) -> Result<usize, String> {
 
 #[cfg(test)]
 mod tests {
+    use navarch_health::Policy;
+
     use super::*;
-    use crate::health::Policy;
 
     /// Without it the load would latch its nodes, and measure what happens to sick ones.
     #[test]

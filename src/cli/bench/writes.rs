@@ -1,14 +1,12 @@
 use std::{collections::BTreeMap, process, time::Duration};
 
 use clap::Args;
+use navarch_client::rpc::RegisterNode;
 use navarch_proto::api;
 use prost::Message as _;
 
 use super::load::Load;
-use crate::{
-    cli::{duration, failure::Failure, invocation::Invocation},
-    client::rpc::RegisterNode,
-};
+use crate::{duration, failure::Failure, invocation::Invocation};
 
 /// Size of a write, bytes.
 const SIZE: usize = 256;

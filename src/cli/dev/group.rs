@@ -1,5 +1,6 @@
 use std::{collections::BTreeSet, env, fs, path::Path, time::Duration};
 
+use navarch_client::{CallOptions, Client, ClientOptions, rpc::ListNodes};
 use navarch_host::{Clock, Instant, TaskHandle};
 use navarch_proto::api;
 use tokio::sync::mpsc;
@@ -10,10 +11,7 @@ use super::{
     plan::{Plan, ReplicaPlan},
     view::{View, notice_line},
 };
-use crate::{
-    cli::{failure::Failure, invocation::Invocation, status},
-    client::{CallOptions, Client, ClientOptions, rpc::ListNodes},
-};
+use crate::{failure::Failure, invocation::Invocation, status};
 
 /// The fake cloud's name among the processes.
 const CLOUD: &str = "fake-cloud";

@@ -31,13 +31,13 @@ use std::{
 };
 
 use clap::Args;
+use navarch_config::{Yaml, dev_file};
 use navarch_host::Instant;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::throwaway::Throwaway;
 use self::{group::Group, plan::Plan, view::View};
 use super::{apply, duration, failure::Failure, invocation::Invocation, signals};
-use crate::config::{Yaml, dev_file};
 
 /// Where everything lies when nobody says otherwise.
 const DEFAULT_DIRECTORY: &str = "navarch-dev";

@@ -5,12 +5,10 @@ use std::{
 };
 
 use navarch_cluster::{TlsFiles, init_tls};
+use navarch_config::{FAKE, Yaml};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    cli::failure::Failure,
-    config::{FAKE, Yaml},
-};
+use crate::failure::Failure;
 
 /// Replicas that one group on one machine may have; an even number survives no more failures than one less.
 const REPLICAS: RangeInclusive<u16> = 1..=9;

@@ -1,7 +1,8 @@
 use std::path::Path;
 
+use navarch_config::Yaml;
+
 use super::plan::Plan;
-use crate::config::{self, Yaml};
 
 const ORIGINAL: &str = "\
 server:
@@ -74,7 +75,8 @@ fn an_original_file_loads_with_the_plans_addresses_and_the_fake_cloud() {
     let base = Yaml::read(ORIGINAL, "navarch.yaml").unwrap();
     let yaml = plan.configuration(&plan.replicas[1], &base, Path::new("/etc/navarch"));
     let text = yaml.write();
-    let config = config::parse(&text, "r2.yaml").unwrap_or_else(|error| panic!("{error}\n{text}"));
+    let config =
+        navarch_config::parse(&text, "r2.yaml").unwrap_or_else(|error| panic!("{error}\n{text}"));
     let replica = &config.replica;
     assert_eq!(replica.name, "r2");
     assert_eq!(replica.address, "127.0.0.1:50052");
@@ -103,13 +105,13 @@ fn an_original_file_loads_with_the_plans_addresses_and_the_fake_cloud() {
 #[test]
 fn the_default_file_gives_every_replica_the_same_fleet() {
     let plan = plan();
-    let base = Yaml::read(&config::dev_file(16), "dev").unwrap();
+    let base = Yaml::read(&navarch_config::dev_file(16), "dev").unwrap();
     let fleets: Vec<_> = plan
         .replicas
         .iter()
         .map(|replica| {
             let text = plan.configuration(replica, &base, Path::new("/")).write();
-            config::parse(&text, "dev").unwrap().fleet
+            navarch_config::parse(&text, "dev").unwrap().fleet
         })
         .collect();
     assert_eq!(fleets[0].pools[0].min_nodes, 16);

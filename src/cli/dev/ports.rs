@@ -1,6 +1,6 @@
 use std::{io, net::TcpListener};
 
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 /// Refuses with the first port that something else listens on.
 pub(super) fn check_free(ports: &[(u16, String)]) -> Result<(), Failure> {

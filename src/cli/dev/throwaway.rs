@@ -1,12 +1,10 @@
 use std::{convert::Infallible, future, path::Path, process, time::Duration};
 
+use navarch_config::Yaml;
 use tokio_util::sync::CancellationToken;
 
 use super::{group::Group, plan::Plan, ports, view::notice_line, write_configurations};
-use crate::{
-    cli::{failure::Failure, invocation::Invocation, output::message},
-    config::Yaml,
-};
+use crate::{failure::Failure, invocation::Invocation, output::message};
 
 /// As many as survive the loss of one.
 const REPLICAS: u16 = 3;

@@ -4,7 +4,7 @@ use std::{
 };
 
 use super::child::Notice;
-use crate::cli::{
+use crate::{
     output::Screen,
     overview::{Overview, counts, redundancy_line},
 };

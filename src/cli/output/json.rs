@@ -6,7 +6,7 @@ use prost_reflect::{
 };
 use serde_json::{Map, Value};
 
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 /// The JSON of a protobuf message: field names and enum values as the `.proto` files spell them, 64-bit
 /// numbers as numbers, times as RFC 3339. Every field is there: what is not set is `null`, empty or zero.

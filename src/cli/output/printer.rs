@@ -10,7 +10,7 @@ use super::{
     record::Record,
     table::{self, Screen},
 };
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 /// The result of one change: `text` for people, `name` or `value` for programs.
 pub(crate) struct ResultLine {

@@ -1,15 +1,13 @@
 use std::fs;
 
 use navarch_fleet::{LogTime, NodeHistory};
+use navarch_health::{Past, Policy};
 use navarch_host::Clock;
 use navarch_proto::api::{HealthEvent, ReportHealthRequest};
 use serde_json::Value;
 
 use super::outcome::Outcome;
-use crate::{
-    cli::{failure::Failure, output::read_message},
-    health::{Past, Policy},
-};
+use crate::{failure::Failure, output::read_message};
 
 /// Between events that do not say when they were.
 const APART_MS: u64 = 60_000;

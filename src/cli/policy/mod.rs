@@ -14,6 +14,8 @@ pub(super) mod samples;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use navarch_config::read_policy;
+use navarch_health::Policy;
 use navarch_host::Clock;
 use serde_json::json;
 
@@ -26,7 +28,6 @@ use super::{
     invocation::Invocation,
     output::{Format, message},
 };
-use crate::{config::read_policy, health::Policy};
 
 /// `navarch policy ...`
 #[derive(Clone, Debug, Subcommand)]
@@ -68,7 +69,7 @@ impl PolicyCommand {
 
 impl FileArguments {
     /// The policy, and what it is called.
-    pub(in crate::cli) fn load(&self) -> Result<(Policy, String), Failure> {
+    pub(crate) fn load(&self) -> Result<(Policy, String), Failure> {
         load(self.file.as_deref())
     }
 }

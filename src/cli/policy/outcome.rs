@@ -1,15 +1,13 @@
 use std::time::Duration;
 
+use navarch_health::{RuleFailure, Verdict, status_word};
 use navarch_proto::api::{HealthEvent, HealthStatus};
 use serde_json::{Value, json};
 
 use crate::{
-    cli::{
-        choices::short,
-        failure::Failure,
-        output::{Cell, Column, Screen, Tone, message_value, render},
-    },
-    health::{RuleFailure, Verdict, status_word},
+    choices::short,
+    failure::Failure,
+    output::{Cell, Column, Screen, Tone, message_value, render},
 };
 
 const COLUMNS: [Column; 7] = [

@@ -23,7 +23,7 @@ const ROWS: [Row; 16] = [
 ];
 
 /// An event of every kind, with what it is.
-pub(in crate::cli) fn all() -> Vec<(&'static str, HealthEvent)> {
+pub(crate) fn all() -> Vec<(&'static str, HealthEvent)> {
     let event = |(label, kind, system, metrics): Row| {
         let event = HealthEvent {
             event_type: kind.into(),

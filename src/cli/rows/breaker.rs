@@ -1,6 +1,6 @@
 use navarch_proto::api::BreakerInfo;
 
-use crate::cli::output::{Cell, Column, Record, Tone, age};
+use crate::output::{Cell, Column, Record, Tone, age};
 
 impl Record for BreakerInfo {
     const MESSAGE: &'static str = "navarch.BreakerInfo";

@@ -1,6 +1,6 @@
 use navarch_proto::api::CostInfo;
 
-use crate::cli::output::{Cell, Column, Record};
+use crate::output::{Cell, Column, Record};
 
 impl Record for CostInfo {
     const MESSAGE: &'static str = "navarch.CostInfo";
@@ -26,7 +26,7 @@ impl Record for CostInfo {
 }
 
 /// `$1,234.50`
-pub(in crate::cli) fn dollars(amount: f64) -> String {
+pub(crate) fn dollars(amount: f64) -> String {
     let text = format!("{amount:.2}");
     let (whole, cents) = text.split_once('.').unwrap_or((&text, "00"));
     let digits = whole.len();

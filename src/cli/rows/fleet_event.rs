@@ -1,6 +1,6 @@
 use navarch_proto::api::{FieldChange, FleetEvent};
 
-use crate::cli::output::{Cell, Column, Record, age};
+use crate::output::{Cell, Column, Record, age};
 
 impl Record for FleetEvent {
     const MESSAGE: &'static str = "navarch.FleetEvent";

@@ -1,6 +1,6 @@
 use navarch_proto::api::GivenUpGpuInfo;
 
-use crate::cli::output::{Cell, Column, Record, age};
+use crate::output::{Cell, Column, Record, age};
 
 impl Record for GivenUpGpuInfo {
     const MESSAGE: &'static str = "navarch.GivenUpGpuInfo";

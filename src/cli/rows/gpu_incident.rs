@@ -1,6 +1,6 @@
 use navarch_proto::api::GpuIncident;
 
-use crate::cli::{
+use crate::{
     choices::short,
     output::{Cell, Column, Record, age},
 };

@@ -1,7 +1,7 @@
 use navarch_proto::api::{InstanceInfo, InstanceState};
 
 use super::labels;
-use crate::cli::{
+use crate::{
     choices::short,
     output::{Cell, Column, Record, Tone, age},
 };

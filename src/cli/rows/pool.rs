@@ -1,6 +1,6 @@
 use navarch_proto::api::PoolInfo;
 
-use crate::cli::output::{Cell, Column, Record, Tone, age};
+use crate::output::{Cell, Column, Record, Tone, age};
 
 impl Record for PoolInfo {
     const MESSAGE: &'static str = "navarch.PoolInfo";

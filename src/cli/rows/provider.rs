@@ -1,6 +1,6 @@
 use navarch_proto::api::{InstanceTypeInfo, ProviderCheck};
 
-use crate::cli::output::{Cell, Column, Record, Tone};
+use crate::output::{Cell, Column, Record, Tone};
 
 impl Record for InstanceTypeInfo {
     const MESSAGE: &'static str = "navarch.InstanceTypeInfo";

@@ -1,9 +1,7 @@
+use navarch_api::redundancy::{ReplicaState, has_progress, known_lag, never_answered};
 use navarch_proto::api::ReplicaInfo;
 
-use crate::{
-    cli::output::{Cell, Column, Record, Tone, age},
-    redundancy::{ReplicaState, has_progress, known_lag, never_answered},
-};
+use crate::output::{Cell, Column, Record, Tone, age};
 
 impl Record for ReplicaInfo {
     const MESSAGE: &'static str = "navarch.ReplicaInfo";

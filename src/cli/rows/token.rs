@@ -1,7 +1,7 @@
 use navarch_fleet::role_word;
 use navarch_proto::api::TokenInfo;
 
-use crate::cli::output::{Cell, Column, Record, age};
+use crate::output::{Cell, Column, Record, age};
 
 impl Record for TokenInfo {
     const MESSAGE: &'static str = "navarch.TokenInfo";

@@ -1,15 +1,13 @@
 use std::{num::NonZero, path::PathBuf, sync::Arc, thread::available_parallelism};
 
 use futures::{StreamExt as _, stream};
+use navarch_sim::{Cause, Losses, Scenario};
 use serde_json::json;
 
 use crate::{
-    cli::{
-        failure::Failure,
-        invocation::Invocation,
-        output::{Cell, Column, Format, message, render},
-    },
-    sim::{self, Cause, Losses, Scenario},
+    failure::Failure,
+    invocation::Invocation,
+    output::{Cell, Column, Format, message, render},
 };
 
 /// `navarch sim run --compare`: one run for each strategy and rate, as many at once as there are cores.
@@ -18,7 +16,7 @@ pub(super) async fn run(
     report: Option<PathBuf>,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
-    let variants = sim::variants(scenario);
+    let variants = navarch_sim::variants(scenario);
     if variants.is_empty() {
         let message =
             format!("{} has no `jobs` and `failures` to compare strategies by", scenario.name);
@@ -27,7 +25,7 @@ pub(super) async fn run(
     }
     let spawner = Arc::clone(&invocation.spawner);
     let runs: Vec<_> =
-        variants.iter().map(|one| sim::run_full(one.scenario.clone(), &*spawner)).collect();
+        variants.iter().map(|one| navarch_sim::run_full(one.scenario.clone(), &*spawner)).collect();
     let mut runs = stream::iter(runs).buffered(available_parallelism().map_or(1, NonZero::get));
     let (mut rows, mut values) = (Vec::new(), Vec::new());
     for variant in &variants {
@@ -39,7 +37,7 @@ pub(super) async fn run(
             break;
         };
         if let Some(folder) = &report {
-            sim::write_full_report(&full, &folder.join(name.replace(' ', "-")))
+            navarch_sim::write_full_report(&full, &folder.join(name.replace(' ', "-")))
                 .map_err(|error| failed(&error))?;
         }
         if let Some(broken) = full.run.assertions.iter().find(|one| !one.passed) {

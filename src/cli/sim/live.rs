@@ -6,21 +6,19 @@ use std::{
 };
 
 use clap::Args;
+use navarch_client::ClientOptions;
+use navarch_config::format_millis;
+use navarch_sim::{LiveOptions, Run, Scenario, SimError};
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    cli::{
-        agent::agent_token,
-        dev::Throwaway,
-        duration::{self, millis},
-        failure::Failure,
-        invocation::Invocation,
-        output::message,
-    },
-    client::ClientOptions,
-    config::format_millis,
-    sim::{self, LiveOptions, Run, Scenario, SimError},
+    agent::agent_token,
+    dev::Throwaway,
+    duration::{self, millis},
+    failure::Failure,
+    invocation::Invocation,
+    output::message,
 };
 
 /// The part of `navarch sim run` that is about live mode.
@@ -117,7 +115,7 @@ impl LiveArguments {
 }
 
 async fn run(scenario: &Scenario, options: &LiveOptions) -> Result<Run, Failure> {
-    sim::run_live(scenario, options).await.map_err(|error| failure(&scenario.name, &error))
+    navarch_sim::run_live(scenario, options).await.map_err(|error| failure(&scenario.name, &error))
 }
 
 fn failure(name: &str, error: &SimError) -> Failure {

@@ -4,19 +4,17 @@ mod live;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
+use navarch_config::{ConfigError, format_millis, nearest};
+use navarch_sim::{FullRun, Scenario, shipped};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use self::live::LiveArguments;
 use crate::{
-    cli::{
-        failure::Failure,
-        invocation::Invocation,
-        output::{Cell, Column, Format, message, render},
-        signals,
-    },
-    config::{ConfigError, format_millis, nearest},
-    sim::{self, FullRun, Scenario, shipped},
+    failure::Failure,
+    invocation::Invocation,
+    output::{Cell, Column, Format, message, render},
+    signals,
 };
 
 /// `navarch sim`
@@ -116,7 +114,7 @@ impl RunArguments {
             let took = invocation.clock.now().since(begun).as_secs_f64();
             show(&run, took, invocation)?;
             if let Some(folder) = report {
-                let page = sim::write_full_report(&run, &folder)
+                let page = navarch_sim::write_full_report(&run, &folder)
                     .map_err(|error| Failure::refused(error.to_string()))?;
                 message(&format!("report: {}", page.display()));
             }
@@ -144,7 +142,7 @@ impl RunArguments {
             return self.live.play(&scenario, data, (stop, invocation)).await.map(FullRun::from);
         }
         let name = scenario.name.clone();
-        let run = sim::run_full(scenario, &*invocation.spawner).await;
+        let run = navarch_sim::run_full(scenario, &*invocation.spawner).await;
         run.map_err(|error| Failure::refused(format!("{name}: {error}")))
     }
 }
@@ -217,7 +215,7 @@ fn list(invocation: &mut Invocation) -> Result<(), Failure> {
     ];
     let mut scenarios = Vec::new();
     for one in shipped() {
-        scenarios.push(sim::parse(one.text, one.name).map_err(Failure::wrong_file)?);
+        scenarios.push(navarch_sim::parse(one.text, one.name).map_err(Failure::wrong_file)?);
     }
     match invocation.printer.format() {
         Format::Name => scenarios.iter().try_for_each(|one| invocation.printer.line(&one.name)),
@@ -268,11 +266,11 @@ fn read(file: &Path) -> Result<Scenario, Failure> {
     let name = file.to_string_lossy();
     if !file.exists() {
         if let Some(one) = shipped().iter().find(|one| *one.name == *name) {
-            return sim::parse(one.text, one.name).map_err(Failure::wrong_file);
+            return navarch_sim::parse(one.text, one.name).map_err(Failure::wrong_file);
         }
         return Err(unknown(&name));
     }
-    sim::load(file).map_err(|error| match error {
+    navarch_sim::load(file).map_err(|error| match error {
         ConfigError::Invalid(problems) => Failure::wrong_file(*problems),
         other => Failure::wrong_file(other),
     })

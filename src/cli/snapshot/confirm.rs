@@ -1,7 +1,7 @@
 use std::io::{self, BufRead as _, IsTerminal as _};
 
 use super::file::blocking;
-use crate::cli::{failure::Failure, output::message};
+use crate::{failure::Failure, output::message};
 
 /// Has a person type `word` on a terminal; without one, `flag` must be given instead.
 pub(super) async fn confirm(question: &str, word: &str, flag: &str) -> Result<(), Failure> {

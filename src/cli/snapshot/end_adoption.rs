@@ -1,14 +1,12 @@
 use clap::Args;
+use navarch_client::rpc::EndAdoption;
 use navarch_proto::api;
 
 use super::confirm::confirm;
 use crate::{
-    cli::{
-        failure::Failure,
-        invocation::Invocation,
-        output::{Cell, Column, Format, Screen, message, message_value, render},
-    },
-    client::rpc::EndAdoption,
+    failure::Failure,
+    invocation::Invocation,
+    output::{Cell, Column, Format, Screen, message, message_value, render},
 };
 
 const WHAT: &str = "end adopt mode";

@@ -1,9 +1,8 @@
 //! Work on snapshot files: apart from other tasks, and with an exit code for a file that cannot be used.
 
-use crate::{
-    cli::failure::{Failure, FailureKind},
-    store::SavedError,
-};
+use navarch_store::SavedError;
+
+use crate::failure::{Failure, FailureKind};
 
 /// A file that cannot be used: 3 where there is none, 2 where it never was a snapshot, else 1.
 pub(super) fn unusable(error: &SavedError) -> Failure {

@@ -1,15 +1,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use navarch_store::read_saved;
 
 use super::{
     file::{blocking, unusable},
     summary::Summary,
 };
-use crate::{
-    cli::{failure::Failure, invocation::Invocation, output::Format},
-    store::read_saved,
-};
+use crate::{failure::Failure, invocation::Invocation, output::Format};
 
 /// `navarch snapshot inspect FILE`
 #[derive(Clone, Debug, Args)]

@@ -2,6 +2,8 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use clap::Args;
 use navarch_cluster::{ReplicaConfig, RestoreError, SnapshotInfo, probe_peers, restore};
+use navarch_server::{Options, cluster_config};
+use navarch_store::{Adopting, read_saved};
 use serde_json::json;
 
 use super::{
@@ -9,11 +11,7 @@ use super::{
     file::{blocking, unusable},
     summary::Summary,
 };
-use crate::{
-    cli::{apply, failure::Failure, invocation::Invocation, output::message},
-    server::{Options, cluster_config},
-    store::{Adopting, read_saved},
-};
+use crate::{apply, failure::Failure, invocation::Invocation, output::message};
 
 /// How long a replica may take to answer who it is.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);

@@ -4,18 +4,18 @@ use std::{
 };
 
 use clap::Args;
+use navarch_client::CallOptions;
 use navarch_proto::api;
+use navarch_store::{
+    backup::{FileError, PartialFile},
+    read_saved,
+};
 
 use super::{
     file::{blocking, unusable},
     summary::Summary,
 };
-use crate::{
-    backup::{FileError, PartialFile},
-    cli::{failure::Failure, invocation::Invocation},
-    client::CallOptions,
-    store::read_saved,
-};
+use crate::{failure::Failure, invocation::Invocation};
 
 const WHAT: &str = "save a snapshot";
 /// Whoever may read and write new files of this person may do so with this one.

@@ -5,7 +5,7 @@ use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::api::{InstanceState, PoolInfo};
 use serde_json::{Value, json};
 
-use crate::cli::{
+use crate::{
     choices::short,
     failure::Failure,
     output::{Cell, Record as _, Screen, Tone, age, message_value, render, render_pairs},

@@ -1,17 +1,15 @@
 use std::{net::IpAddr, path::PathBuf, sync::Arc};
 
+use navarch_config::render;
 use navarch_fleet::{FleetState, Instance};
 use navarch_host::Clock;
 use navarch_proto::fleet::PoolSpec;
+use navarch_provider::set_up::{boots_agents, set_up};
 
 use super::ssh::{Remote, Ssh};
-use crate::{
-    config::render,
-    provider::set_up::{boots_agents, set_up},
-};
 
 /// How this replica sets up new machines while it leads.
-pub(crate) struct SshAccess {
+pub struct SshAccess {
     pub(super) remote: Arc<dyn Remote>,
     /// What `{{.ControlPlane}}` stands for.
     control_plane: Box<dyn Fn() -> String + Send + Sync>,
@@ -19,7 +17,7 @@ pub(crate) struct SshAccess {
 
 impl SshAccess {
     /// By the system's `ssh`, which keeps its files in `folder`.
-    pub(crate) fn new(
+    pub fn new(
         clock: Clock,
         folder: PathBuf,
         control_plane: impl Fn() -> String + Send + Sync + 'static,
@@ -36,11 +34,7 @@ impl SshAccess {
 
     /// Why machines of a pool could not be set up from here, so that none should be bought; none: nothing is in the way, or
     /// nothing is to be set up.
-    pub(in crate::controllers) fn fault(
-        &self,
-        fleet: &FleetState,
-        pool: &PoolSpec,
-    ) -> Option<String> {
+    pub(crate) fn fault(&self, fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
         let bootstrap = set_up(pool)?;
         if pool.providers.iter().all(|entry| boots_agents(fleet, &entry.name)) {
             return None;

@@ -13,6 +13,8 @@ use futures::{
 use navarch_fleet::{FleetState, Instance, InstanceId, InstanceState, ProviderName};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
+use navarch_provider::{Machine, ProviderError, set_up::set_up_of};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
     access::SshAccess,
@@ -21,12 +23,8 @@ use super::{
     ssh::Session,
 };
 use crate::{
-    controllers::{
-        Providers,
-        periods::{BUSY_PERIOD, IDLE_PERIOD},
-    },
-    leader::{Controller, LeaderSession, Report},
-    provider::{Machine, ProviderError, set_up::set_up_of},
+    Providers,
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
 };
 
 const NAME: &str = "bootstrapper";
@@ -36,7 +34,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const SESSIONS: usize = 64;
 
 /// Runs the set-up commands of pools on their new machines, before the agents there register.
-pub(in crate::controllers) struct Bootstrapper {
+pub(crate) struct Bootstrapper {
     providers: Arc<Providers>,
     access: Arc<SshAccess>,
     set_ups: SetUps,
@@ -63,11 +61,7 @@ enum Answer {
 }
 
 impl Bootstrapper {
-    pub(in crate::controllers) fn new(
-        providers: Arc<Providers>,
-        access: Arc<SshAccess>,
-        set_ups: SetUps,
-    ) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>, access: Arc<SshAccess>, set_ups: SetUps) -> Self {
         Self {
             providers,
             access,

@@ -3,7 +3,7 @@ use std::sync::Mutex;
 use navarch_proto::fleet::{Bootstrap, PoolSpec, ProviderSpec};
 
 use super::*;
-use crate::controllers::{
+use crate::{
     bootstrap::ssh::{Remote, Target},
     provisioning::{provisioner::Provisioner, stale_instances::StaleInstances},
     testing::{Call, TestFleet, pool, spec},
@@ -152,7 +152,7 @@ async fn commands_run_in_order_on_each_new_machine() {
 #[tokio::test(flavor = "current_thread")]
 async fn a_machine_is_waited_for() {
     let mut scene = Scene::new(&["one", "two"]);
-    scene.world.cloud().answer_sights([None, Some(crate::provider::MachineState::Terminating)]);
+    scene.world.cloud().answer_sights([None, Some(navarch_provider::MachineState::Terminating)]);
     scene.machines.answer([lost(), lost(), ended(0, ""), lost(), ended(0, "")]);
     scene.world.bought("i1", "a");
     scene.run(9).await;
@@ -330,7 +330,7 @@ async fn simulated_machines_are_left_alone() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn set_up_timeouts_do_not_run_while_the_machine_boots() {
-    let booting = Some(crate::provider::MachineState::Provisioning);
+    let booting = Some(navarch_provider::MachineState::Provisioning);
     // With and without an address: some clouds assign it before the boot ends.
     for address in ["10.0.0.1", ""] {
         let mut scene = Scene::new(&["one"]);

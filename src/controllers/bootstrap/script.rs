@@ -5,7 +5,7 @@
 
 use std::fmt::Write as _;
 
-use crate::config::quoted;
+use navarch_config::quoted;
 
 /// How the line of the answer begins; what comes before it is the login shell's.
 const ANSWER: &str = "navarch-set-up:";

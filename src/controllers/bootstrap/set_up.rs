@@ -3,6 +3,7 @@ use std::{sync::Arc, time::Duration};
 use navarch_fleet::Instance;
 use navarch_host::Instant;
 use navarch_proto::fleet::Bootstrap;
+use navarch_provider::{Machine, MachineState, ProviderError};
 
 use super::{
     access::SshAccess,
@@ -11,7 +12,6 @@ use super::{
     ssh::{Session, Target},
     told::{last_lines, program},
 };
-use crate::provider::{Machine, MachineState, ProviderError};
 
 /// Between two looks for an address, and between two attempts to reach a machine.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);

@@ -8,11 +8,11 @@ use navarch_fleet::{Instance, InstanceId};
 /// How far the set-up of each machine is. The bootstrapper, which does it, and whoever waits for agents to register share it; it dies
 /// with the session.
 #[derive(Clone, Default)]
-pub(in crate::controllers) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress>>>);
+pub(crate) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress>>>);
 
 /// How far a machine is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::controllers) enum Progress {
+pub(crate) enum Progress {
     /// It has limits of its own, after which the machine is failed.
     UnderWay,
     /// All commands have ended well, the last one at this time, in milliseconds of `LogTime`.
@@ -40,7 +40,7 @@ impl SetUps {
     }
 
     /// How far a machine's set-up is; none: it has none, or it has not begun.
-    pub(in crate::controllers) fn progress(&self, id: &InstanceId) -> Option<Progress> {
+    pub(crate) fn progress(&self, id: &InstanceId) -> Option<Progress> {
         self.lock().get(id).cloned()
     }
 
@@ -50,7 +50,7 @@ impl SetUps {
 }
 
 /// The reason for failing an instance that has reached its boot timeout.
-pub(in crate::controllers) fn still_booting(instance: &Instance, limit_s: u64) -> String {
+pub(crate) fn still_booting(instance: &Instance, limit_s: u64) -> String {
     format!(
         "{} still reports it as booting {limit_s} s after the launch; if this type needs longer, raise instance_manager.boot_timeout",
         instance.provider

@@ -7,9 +7,8 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_host::{Clock, run_program_on};
+use navarch_store::backup::find_program;
 use tokio::{fs, process::Command};
-
-use crate::backup::find_program;
 
 use super::{
     key_file,
@@ -32,7 +31,7 @@ const WITHHELD: [&str; 4] = [
 
 /// Whom a script is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::controllers) struct Target {
+pub(crate) struct Target {
     /// The id of the machine's order, under which its host key is kept.
     pub(super) id: String,
     pub(super) host: String,
@@ -46,7 +45,7 @@ pub(in crate::controllers) struct Target {
 
 /// What came of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::controllers) enum Session {
+pub(crate) enum Session {
     /// It ended by itself, and said this.
     Ended(String),
     /// There was none, or its connection was lost.
@@ -66,7 +65,7 @@ impl Session {
 
 /// Runs scripts on machines.
 #[async_trait]
-pub(in crate::controllers) trait Remote: Send + Sync {
+pub(crate) trait Remote: Send + Sync {
     /// Why nobody could be reached with the private key at `key`; none: nothing is known to be in the way.
     fn fault(&self, key: &str) -> Option<String>;
 

@@ -1,16 +1,16 @@
 use std::{cell::OnceCell, sync::Arc};
 
 use navarch_fleet::{BreakerKey, FleetState, Instance, LogTime, Node};
+use navarch_store::liveness::Liveness;
 
-use crate::controllers::{
-    breaker::failure_ratios::FailureRatios, breaker::heartbeats::HeartbeatSnapshot,
-    breaker::missing_instances::MissingInstances,
+use crate::breaker::{
+    failure_ratios::FailureRatios, heartbeats::HeartbeatSnapshot,
+    missing_instances::MissingInstances,
 };
-use crate::liveness::Liveness;
 
 /// What stops losses and replacements: a breaker that is open, or one that would open by what is seen now, whichever
 /// is stricter. Who is heard is looked at only where somebody asks.
-pub(in crate::controllers) struct BreakerCheck<'a> {
+pub(crate) struct BreakerCheck<'a> {
     fleet: &'a FleetState,
     parts: (&'a Liveness, &'a MissingInstances),
     now_ms: u64,
@@ -18,7 +18,7 @@ pub(in crate::controllers) struct BreakerCheck<'a> {
 }
 
 impl<'a> BreakerCheck<'a> {
-    pub(in crate::controllers) fn new(
+    pub(crate) fn new(
         fleet: &'a FleetState,
         parts: (&'a Arc<Liveness>, &'a MissingInstances),
         now_ms: u64,
@@ -27,20 +27,20 @@ impl<'a> BreakerCheck<'a> {
     }
 
     /// Why a node's machine may not be replaced by what is recorded.
-    pub(in crate::controllers) fn recorded(&self, node: &Node) -> Option<String> {
+    pub(crate) fn recorded(&self, node: &Node) -> Option<String> {
         let now = LogTime::from_ms(self.now_ms);
         let (key, breaker) = self.fleet.stopped_by(node, now)?;
         Some(format!("stopped by the breaker of {key}: {}", breaker.reason(now)))
     }
 
     /// The same, by what is seen now as well.
-    pub(in crate::controllers) fn reason(&self, node: &Node) -> Option<String> {
+    pub(crate) fn reason(&self, node: &Node) -> Option<String> {
         self.recorded(node)
             .or_else(|| self.seen().breaker_check(node).map(|key| about_to_open(&key)))
     }
 
     /// Whether a machine that its provider has no more may not be failed, which would have it replaced.
-    pub(in crate::controllers) fn is_stopped(&self, instance: &Instance) -> bool {
+    pub(crate) fn is_stopped(&self, instance: &Instance) -> bool {
         if self.fleet.instance_stopped_by(instance, LogTime::from_ms(self.now_ms)).is_some() {
             return true;
         }

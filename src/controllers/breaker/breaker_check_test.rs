@@ -8,7 +8,7 @@ use navarch_proto::{
     },
 };
 
-use crate::controllers::{
+use crate::{
     replacement::replacer::Replacer,
     testing::{TestFleet, pool, words},
 };

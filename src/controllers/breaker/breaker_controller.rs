@@ -5,23 +5,25 @@ use navarch_fleet::{
     Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, FleetState, LogTime,
 };
 use navarch_proto::fleet::{self, BreakerForce, OverrideBreaker, RecordBreaker, proposal::Kind};
-
-use crate::controllers::{
-    breaker::failure_ratios::{BreakerAssessment, FEW, FailureRatios},
-    breaker::heartbeats::HeartbeatSnapshot,
-    breaker::missing_instances::MissingInstances,
-    periods::{IDLE_PERIOD, heartbeat_check_period},
-};
-use crate::{
+use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::{self, Liveness},
+};
+
+use crate::{
+    breaker::{
+        failure_ratios::{BreakerAssessment, FEW, FailureRatios},
+        heartbeats::HeartbeatSnapshot,
+        missing_instances::MissingInstances,
+    },
+    periods::{IDLE_PERIOD, heartbeat_check_period},
 };
 
 const NAME: &str = "breaker";
 
 /// Opens breakers where too many nodes are in trouble at once, closes them after a window of calm, and ends overrides
 /// whose time is over. What it decides is in the log, so that a change of leader neither opens nor closes anything.
-pub(in crate::controllers) struct Breaker {
+pub(crate) struct Breaker {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
     /// The last pass found more than a few nodes in trouble.
@@ -29,10 +31,7 @@ pub(in crate::controllers) struct Breaker {
 }
 
 impl Breaker {
-    pub(in crate::controllers) fn new(
-        liveness: Arc<Liveness>,
-        missing_instances: MissingInstances,
-    ) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>, missing_instances: MissingInstances) -> Self {
         Self { liveness, missing_instances, troubled: false }
     }
 

@@ -5,7 +5,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::controllers::{
+use crate::{
     breaker::lost_nodes::LostNodes,
     testing::{TestFleet, pool},
 };

@@ -3,8 +3,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{RecordDigest, proposal::Kind};
-
-use crate::{
+use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::{DigestLine, Liveness},
 };
@@ -14,12 +13,12 @@ const NAME: &str = "digest";
 const PERIOD: Duration = Duration::from_secs(5);
 
 /// Logs who was heard from, so that a new leader starts with history and every replica can tell it.
-pub(in crate::controllers) struct Digest {
+pub(crate) struct Digest {
     liveness: Arc<Liveness>,
 }
 
 impl Digest {
-    pub(in crate::controllers) fn new(liveness: Arc<Liveness>) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
         Self { liveness }
     }
 }

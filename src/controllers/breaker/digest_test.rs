@@ -1,8 +1,7 @@
+use navarch_store::LocalFault;
+
 use super::*;
-use crate::{
-    controllers::testing::{TestFleet, pool},
-    store::LocalFault,
-};
+use crate::testing::{TestFleet, pool};
 
 /// Without it a successor would start without history, or with times that are off by their age.
 #[tokio::test(flavor = "current_thread")]

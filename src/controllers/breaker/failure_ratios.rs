@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use navarch_fleet::{BreakerCounts, BreakerKey, FleetState, Liveness as Heartbeat, LogTime, Node};
 use navarch_proto::fleet::Settings;
 
-use crate::controllers::breaker::heartbeats::{NodeHeartbeat, ZoneName, pool_of, zone_of};
+use crate::breaker::heartbeats::{NodeHeartbeat, ZoneName, pool_of, zone_of};
 
 /// Up to this many nodes in trouble are never a mass.
-pub(in crate::controllers) const FEW: usize = 2;
+pub(crate) const FEW: usize = 2;
 
 /// The nodes of the fleet, of each pool and of each zone, and what is wrong with them.
-pub(in crate::controllers) struct FailureRatios<'a> {
+pub(crate) struct FailureRatios<'a> {
     settings: &'a Settings,
     whole: Group,
     pools: HashMap<&'a str, Group>,
@@ -21,8 +21,8 @@ pub(in crate::controllers) struct FailureRatios<'a> {
 }
 
 /// One breaker's nodes, and what its record says.
-pub(in crate::controllers) struct Group {
-    pub(in crate::controllers) key: BreakerKey,
+pub(crate) struct Group {
+    pub(crate) key: BreakerKey,
     share: Share,
     /// Unhealthy verdicts from then on count: the last window, or all since one window before the breaker opened. An
     /// operator has to clear those that opened it.
@@ -53,12 +53,12 @@ impl Share {
 
 /// What a look at a group's nodes says about its breaker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controllers) struct BreakerAssessment {
+pub(crate) struct BreakerAssessment {
     /// So many are in trouble that losses and replacements must stop.
-    pub(in crate::controllers) mass: bool,
+    pub(crate) mass: bool,
     /// So few are that they may go on, if that lasts.
-    pub(in crate::controllers) calm: bool,
-    pub(in crate::controllers) counts: BreakerCounts,
+    pub(crate) calm: bool,
+    pub(crate) counts: BreakerCounts,
 }
 
 impl Group {
@@ -103,7 +103,7 @@ impl Group {
 }
 
 impl<'a> FailureRatios<'a> {
-    pub(in crate::controllers) fn of(
+    pub(crate) fn of(
         fleet: &'a FleetState,
         heard: impl IntoIterator<Item = NodeHeartbeat<'a>>,
         now_ms: u64,
@@ -138,12 +138,12 @@ impl<'a> FailureRatios<'a> {
     }
 
     /// Whether nobody at all beats, in a fleet so small that this may well be true.
-    pub(in crate::controllers) fn is_lonely(&self) -> bool {
+    pub(crate) fn is_lonely(&self) -> bool {
         !self.heard && self.whole.share.all <= FEW
     }
 
     /// The breaker that stops the loss and the replacement of a node, by what is seen now: the widest one.
-    pub(in crate::controllers) fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
+    pub(crate) fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
         let groups =
             [Some(&self.whole), self.pools.get(pool_of(node)), self.zones.get(&zone_of(node))];
         let breaker_check = |group: &&Group| !group.forced_closed && self.judge(group).mass;
@@ -151,18 +151,18 @@ impl<'a> FailureRatios<'a> {
     }
 
     /// How many nodes of a node's pool should be heard; a lost one and its successor are one.
-    pub(in crate::controllers) fn pool_size(&self, node: &Node) -> usize {
+    pub(crate) fn pool_size(&self, node: &Node) -> usize {
         let group = self.pools.get(pool_of(node));
         group.map_or(0, |group| group.share.all - group.share.replaced)
     }
 
     /// All groups that have nodes, and the fleet.
-    pub(in crate::controllers) fn groups(&self) -> impl Iterator<Item = &Group> {
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
         [&self.whole].into_iter().chain(self.pools.values()).chain(self.zones.values())
     }
 
     /// What is seen of a group. The whole fleet is stopped when every zone is, or when nobody beats.
-    pub(in crate::controllers) fn judge(&self, group: &Group) -> BreakerAssessment {
+    pub(crate) fn judge(&self, group: &Group) -> BreakerAssessment {
         let is_mostly = |one: &Group| one.share.is_above(self.settings.breaker_open_percent);
         let (mass, calm) = if group.key == self.whole.key {
             let everywhere = !self.heard || self.zones.values().all(is_mostly);

@@ -4,40 +4,40 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use imbl::OrdMap;
 use navarch_fleet::{BreakerKey, BreakerScope, FleetState, InstanceState, LogTime, Node};
+use navarch_store::liveness::{self, Beat, Liveness};
 
-use crate::controllers::breaker::missing_instances::MissingInstances;
-use crate::liveness::{self, Beat, Liveness};
+use crate::breaker::missing_instances::MissingInstances;
 
 /// A node as the leader hears it.
 #[derive(Clone, Copy)]
-pub(in crate::controllers) struct NodeHeartbeat<'a> {
-    pub(in crate::controllers) node: &'a Node,
+pub(crate) struct NodeHeartbeat<'a> {
+    pub(crate) node: &'a Node,
     /// The latest of its last heartbeat, its registration and the opening of the session.
     heard_ms: u64,
     /// One and a half intervals without a beat, or its machine is missing at its provider.
-    pub(in crate::controllers) silent: bool,
+    pub(crate) silent: bool,
     /// How long it may be silent before it is lost.
-    pub(in crate::controllers) timeout_ms: u64,
+    pub(crate) timeout_ms: u64,
     /// Before this time its silence does not count against it: its breaker was open.
     resumed_ms: u64,
     /// It is lost, and is given up or has a successor that is counted beside it.
-    pub(in crate::controllers) replaced: bool,
+    pub(crate) replaced: bool,
 }
 
 impl NodeHeartbeat<'_> {
-    pub(in crate::controllers) fn silent_for_ms(&self, now_ms: u64) -> u64 {
+    pub(crate) fn silent_for_ms(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.heard_ms)
     }
 
     /// From when on it is silent for `timeouts` of its time-outs that count.
-    pub(in crate::controllers) fn due_ms(&self, timeouts: u64) -> u64 {
+    pub(crate) fn due_ms(&self, timeouts: u64) -> u64 {
         let counts_from = self.heard_ms.max(self.resumed_ms);
         counts_from.saturating_add(self.timeout_ms.saturating_mul(timeouts))
     }
 }
 
 /// How the leader hears the nodes, at one time.
-pub(in crate::controllers) struct HeartbeatSnapshot<'a> {
+pub(crate) struct HeartbeatSnapshot<'a> {
     fleet: &'a FleetState,
     beats: OrdMap<u32, Beat>,
     opened_ms: u64,
@@ -50,7 +50,7 @@ pub(in crate::controllers) struct HeartbeatSnapshot<'a> {
 }
 
 impl<'a> HeartbeatSnapshot<'a> {
-    pub(in crate::controllers) fn new(
+    pub(crate) fn new(
         fleet: &'a FleetState,
         (liveness, missing_instances): (&Liveness, &MissingInstances),
         now_ms: u64,
@@ -68,14 +68,14 @@ impl<'a> HeartbeatSnapshot<'a> {
     }
 
     /// Whether the session is old enough to know who is silent: before, nobody can be.
-    pub(in crate::controllers) fn can_judge(&self) -> bool {
+    pub(crate) fn can_judge(&self) -> bool {
         let silence_ms = silence_ms(self.usual_interval_ms);
         self.opened_ms.saturating_add(silence_ms) < self.now_ms
     }
 
     /// All nodes that should be heard: one whose machine is gone or being given back is silent for a good reason,
     /// unless it was lost before.
-    pub(in crate::controllers) fn nodes(&self) -> impl Iterator<Item = NodeHeartbeat<'a>> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeHeartbeat<'a>> {
         let nodes = self.fleet.nodes().filter(|node| self.should_be_heard(node));
         nodes.map(|node| self.hear(node))
     }
@@ -128,7 +128,7 @@ impl<'a> HeartbeatSnapshot<'a> {
 }
 
 /// How long without a beat is silence: one and a half intervals.
-pub(in crate::controllers) fn silence_ms(interval_ms: u32) -> u64 {
+pub(crate) fn silence_ms(interval_ms: u32) -> u64 {
     u64::from(interval_ms).saturating_mul(3) / 2
 }
 
@@ -183,13 +183,13 @@ impl<'a> Resumptions<'a> {
 }
 
 /// Two clouds may call their zones the same.
-pub(in crate::controllers) type ZoneName<'a> = (&'a str, &'a str, &'a str);
+pub(crate) type ZoneName<'a> = (&'a str, &'a str, &'a str);
 
 /// The pool that a node counts towards; standalone nodes without one make a group of their own.
-pub(in crate::controllers) fn pool_of(node: &Node) -> &str {
+pub(crate) fn pool_of(node: &Node) -> &str {
     node.pool.as_ref().map_or("", |pool| pool.as_str())
 }
 
-pub(in crate::controllers) fn zone_of(node: &Node) -> ZoneName<'_> {
+pub(crate) fn zone_of(node: &Node) -> ZoneName<'_> {
     (&node.provider, &node.region, &node.zone)
 }

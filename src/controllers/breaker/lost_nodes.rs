@@ -7,16 +7,18 @@ use std::{
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, Liveness as Heartbeat, LogTime, PoolName};
 use navarch_proto::fleet::{DeclareLost, proposal::Kind};
-
-use crate::controllers::{
-    breaker::failure_ratios::FailureRatios,
-    breaker::heartbeats::{HeartbeatSnapshot, NodeHeartbeat},
-    breaker::missing_instances::MissingInstances,
-    periods::heartbeat_check_period,
-};
-use crate::{
+use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::{self, Liveness},
+};
+
+use crate::{
+    breaker::{
+        failure_ratios::FailureRatios,
+        heartbeats::{HeartbeatSnapshot, NodeHeartbeat},
+        missing_instances::MissingInstances,
+    },
+    periods::heartbeat_check_period,
 };
 
 const NAME: &str = "lost-nodes";
@@ -25,7 +27,7 @@ const MINUTE_MS: u64 = 60_000;
 const LONELY_TIMEOUTS: u64 = 10;
 
 /// Declares silent nodes lost, but never a mass of them: that is our own trouble until proved otherwise.
-pub(in crate::controllers) struct LostNodes {
+pub(crate) struct LostNodes {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
     /// When nodes of each pool were declared lost in the last minute, the earliest first; none before the
@@ -57,10 +59,7 @@ impl Quiet {
 }
 
 impl LostNodes {
-    pub(in crate::controllers) fn new(
-        liveness: Arc<Liveness>,
-        missing_instances: MissingInstances,
-    ) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>, missing_instances: MissingInstances) -> Self {
         Self { liveness, missing_instances, declared_ms: None, quiet: Quiet::default() }
     }
 

@@ -1,7 +1,7 @@
 use navarch_proto::fleet::{ClearLost, Settings, TerminateInstance};
 
 use super::*;
-use crate::controllers::{
+use crate::{
     breaker::digest::Digest,
     testing::{TestFleet, pool, settings, spec},
 };

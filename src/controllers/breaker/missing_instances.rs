@@ -6,15 +6,11 @@ use std::{
 /// The machines that the last complete listing of each provider did not show, by the ids of their records. The orphan
 /// sweep, which lists, and whoever counts what is silent share it; it dies with the session.
 #[derive(Clone, Default)]
-pub(in crate::controllers) struct MissingInstances(Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>);
+pub(crate) struct MissingInstances(Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>);
 
 impl MissingInstances {
     /// What a listing of `provider` lacked.
-    pub(in crate::controllers) fn listed(
-        &self,
-        provider: &str,
-        missing: impl Iterator<Item = String>,
-    ) {
+    pub(crate) fn listed(&self, provider: &str, missing: impl Iterator<Item = String>) {
         let missing: BTreeSet<_> = missing.collect();
         let mut all = self.lock();
         if missing.is_empty() {
@@ -25,17 +21,17 @@ impl MissingInstances {
     }
 
     /// Forgets all providers but those.
-    pub(in crate::controllers) fn retain(&self, is_known: impl Fn(&str) -> bool) {
+    pub(crate) fn retain(&self, is_known: impl Fn(&str) -> bool) {
         self.lock().retain(|provider, _| is_known(provider));
     }
 
     /// All of them.
-    pub(in crate::controllers) fn all(&self) -> BTreeSet<String> {
+    pub(crate) fn all(&self) -> BTreeSet<String> {
         self.lock().values().flatten().cloned().collect()
     }
 
     /// How many there are.
-    pub(in crate::controllers) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.lock().values().map(BTreeSet::len).sum()
     }
 

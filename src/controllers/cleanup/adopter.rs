@@ -4,13 +4,11 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_fleet::{FleetState, InstanceState};
 use navarch_proto::fleet::{AdoptMachine, proposal::Kind};
+use navarch_provider::{Machine, labels};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::ownership::launched_by_another;
-use crate::controllers::Providers;
-use crate::{
-    leader::{Controller, LeaderSession, Report},
-    provider::{Machine, labels},
-};
+use crate::Providers;
 
 /// `EndAdoption` asks for its report under this name.
 const NAME: &str = "adopter";
@@ -21,7 +19,7 @@ const OUT_OF_USE: Duration = Duration::from_secs(60);
 
 /// After a restore: lists every provider for machines that bear our label, and has those that the records do not
 /// know become records.
-pub(in crate::controllers) struct Adopter {
+pub(crate) struct Adopter {
     providers: Arc<Providers>,
 }
 
@@ -32,7 +30,7 @@ struct Listing {
 }
 
 impl Adopter {
-    pub(in crate::controllers) fn new(providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>) -> Self {
         Self { providers }
     }
 

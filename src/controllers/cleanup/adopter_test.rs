@@ -3,7 +3,7 @@ use navarch_proto::fleet::{BeginAdoption, EndAdoption, TerminateInstance};
 use serde_json::json;
 
 use super::*;
-use crate::controllers::testing::{TestFleet, pool};
+use crate::testing::{TestFleet, pool};
 
 /// A machine whose label says that it is `instance` of pool `a`.
 fn machine(id: &str, instance: &str, state: &str) -> Machine {
@@ -114,15 +114,15 @@ async fn outside_of_adopt_mode_nothing_is_listed() {
 #[test]
 fn only_these_work_while_a_restored_fleet_stands_still() {
     let (world, _) = restored();
-    let parts = crate::controllers::ControllerParts {
+    let parts = crate::ControllerParts {
         liveness: Arc::clone(&world.liveness),
         providers: Arc::clone(&world.providers),
         notifiers: Arc::clone(&world.notifiers),
-        observers: crate::notify::Observers::default(),
+        observers: navarch_notify::Observers::default(),
         metrics: Arc::clone(&world.metrics),
-        autoscalers: crate::scaling::Autoscalers::default(),
+        autoscalers: navarch_scaling::Autoscalers::default(),
     };
-    let working: Vec<_> = crate::controllers::all(&parts)
+    let working: Vec<_> = crate::all(&parts)
         .iter()
         .filter(|controller| controller.works_while_adopting())
         .map(|controller| controller.name())

@@ -2,12 +2,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{FleetState, INSTANCE_LABEL, Node, NodeId, SchedulingState};
 use navarch_proto::fleet::{DrainNode, RecordOrphan, proposal::Kind};
+use navarch_provider::{Machine, labels};
 
 use super::ownership::label;
-use crate::{
-    controllers::scheduling::schedulers::Schedulers,
-    provider::{Machine, labels},
-};
+use crate::scheduling::schedulers::Schedulers;
 
 /// The pool of an orphan that has no pool label.
 const NO_POOL: &str = "orphans";

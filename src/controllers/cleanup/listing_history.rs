@@ -6,10 +6,10 @@ use std::{
 
 use navarch_fleet::{FleetState, Instance, InstanceState, LogTime};
 use navarch_host::Instant;
+use navarch_provider::{Machine, MachineState, labels};
 
 use super::ownership::is_recorded_elsewhere;
-use crate::controllers::provisioning::unresolved_orders::UnresolvedOrders;
-use crate::provider::{Machine, MachineState, labels};
+use crate::provisioning::unresolved_orders::UnresolvedOrders;
 
 /// Two listings count as two when they are further apart than this.
 const APART: Duration = Duration::from_secs(60);
@@ -20,7 +20,7 @@ const GONE_PERCENT: usize = 10;
 
 /// What the complete listings of one provider showed so far that the records do not explain.
 #[derive(Default)]
-pub(in crate::controllers) struct ListingHistory {
+pub(crate) struct ListingHistory {
     /// Machines without a record, or with one that is closed, and since when listings show them.
     unexplained: BTreeMap<String, Instant>,
     /// Records without a machine, and since when listings lack it.
@@ -31,25 +31,25 @@ pub(in crate::controllers) struct ListingHistory {
 
 /// What should be done after a listing.
 #[derive(Debug, Default, PartialEq)]
-pub(in crate::controllers) struct Findings {
+pub(crate) struct Findings {
     /// Listed machines with the id of the open launch request that they answer.
-    pub(in crate::controllers) answers: Vec<(String, Machine)>,
+    pub(crate) answers: Vec<(String, Machine)>,
     /// Machines that two listings show although their record is closed, with its id.
-    pub(in crate::controllers) late: Vec<(String, Machine)>,
+    pub(crate) late: Vec<(String, Machine)>,
     /// Machines that no record explains, seen twice and old enough.
-    pub(in crate::controllers) orphans: Vec<Machine>,
+    pub(crate) orphans: Vec<Machine>,
     /// Records whose machine two listings lack.
-    pub(in crate::controllers) absent: Vec<Absence>,
+    pub(crate) absent: Vec<Absence>,
     /// Why nothing is concluded yet from what is missing.
-    pub(in crate::controllers) mass_absence: Option<String>,
+    pub(crate) mass_absence: Option<String>,
 }
 
 /// A record whose machine seems to be gone.
 #[derive(Debug, PartialEq)]
-pub(in crate::controllers) struct Absence {
-    pub(in crate::controllers) instance: Arc<Instance>,
+pub(crate) struct Absence {
+    pub(crate) instance: Arc<Instance>,
     /// No listing has shown it for the window of the breakers: their doubt is over.
-    pub(in crate::controllers) lasting: bool,
+    pub(crate) lasting: bool,
 }
 
 /// How a listed machine and the records fit.
@@ -64,7 +64,7 @@ enum Fit {
 
 impl ListingHistory {
     /// Whether anything needs a second look.
-    pub(in crate::controllers) fn suspects(&self) -> bool {
+    pub(crate) fn suspects(&self) -> bool {
         !(self.unexplained.is_empty() && self.absent.is_empty() && self.unanswered.is_empty())
     }
 
@@ -79,13 +79,13 @@ impl ListingHistory {
     }
 
     /// The ids of the records whose machine the last listing lacked.
-    pub(in crate::controllers) fn absent(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn absent(&self) -> impl Iterator<Item = String> {
         self.absent.keys().cloned()
     }
 
     /// The launch requests of `provider` that two complete listings do not show, and that are unneeded or have been in doubt for
     /// longer than the launch timeout.
-    pub(in crate::controllers) fn unanswered(
+    pub(crate) fn unanswered(
         &mut self,
         (fleet, unresolved_orders): (&FleetState, &UnresolvedOrders),
         provider: &str,
@@ -121,7 +121,7 @@ impl ListingHistory {
     }
 
     /// Takes in a complete listing of `provider`, made before `fleet` was read.
-    pub(in crate::controllers) fn compare(
+    pub(crate) fn compare(
         &mut self,
         fleet: &FleetState,
         provider: &str,

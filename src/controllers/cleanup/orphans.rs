@@ -11,21 +11,22 @@ use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::Futures
 use navarch_fleet::{FleetState, Instance, LogTime, NodeId, SchedulingState};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
-
-use crate::controllers::{
-    Providers,
-    breaker::missing_instances::MissingInstances,
-    cleanup::disposal::{Disposal, Obstacle, record},
-    cleanup::listing_history::{Findings, ListingHistory},
-    cleanup::ownership::{label, launched_by_another},
-    provisioning::unresolved_orders::UnresolvedOrders,
-    provisioning::{order_answer, shortage},
-    scheduling::schedulers::Schedulers,
-};
-use crate::{
+use navarch_provider::{Machine, ProviderError, labels, observes};
+use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
-    provider::{Machine, ProviderError, labels, observes},
+};
+
+use crate::{
+    Providers,
+    breaker::missing_instances::MissingInstances,
+    cleanup::{
+        disposal::{Disposal, Obstacle, record},
+        listing_history::{Findings, ListingHistory},
+        ownership::{label, launched_by_another},
+    },
+    provisioning::{order_answer, shortage, unresolved_orders::UnresolvedOrders},
+    scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "orphans";
@@ -42,7 +43,7 @@ const MOST_NAMED: usize = 3;
 type Listed = (String, Result<Vec<Machine>, ProviderError>);
 
 /// Gives back machines of ours that no record explains, and fails records whose machine is gone.
-pub(in crate::controllers) struct Orphans {
+pub(crate) struct Orphans {
     pub(super) liveness: Arc<Liveness>,
     pub(super) providers: Arc<Providers>,
     unresolved_orders: UnresolvedOrders,
@@ -92,7 +93,7 @@ impl Known {
 }
 
 impl Orphans {
-    pub(in crate::controllers) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
         Self {
             liveness,
             providers,
@@ -106,17 +107,17 @@ impl Orphans {
     }
 
     /// The same, which knows by `unresolved_orders` what the provisioner has asked.
-    pub(in crate::controllers) fn told_by(self, unresolved_orders: UnresolvedOrders) -> Self {
+    pub(crate) fn told_by(self, unresolved_orders: UnresolvedOrders) -> Self {
         Self { unresolved_orders, ..self }
     }
 
     /// The same, which tells `missing_instances` what listings lack.
-    pub(in crate::controllers) fn telling(self, missing_instances: MissingInstances) -> Self {
+    pub(crate) fn telling(self, missing_instances: MissingInstances) -> Self {
         Self { missing_instances, ..self }
     }
 
     /// The same, which keeps machines on which a scheduler runs work.
-    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 

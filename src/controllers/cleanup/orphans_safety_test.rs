@@ -7,7 +7,7 @@ use super::{
     tests::{MINE, listed, orphans, sweep, terminating},
     *,
 };
-use crate::controllers::testing::{TestFleet, pool, pool_provider, spec};
+use crate::testing::{TestFleet, pool, pool_provider, spec};
 
 const OURS: (&str, &str) = (labels::CLUSTER, MINE);
 

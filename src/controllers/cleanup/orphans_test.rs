@@ -1,11 +1,9 @@
 use navarch_fleet::InstanceState;
 use navarch_proto::fleet::{FleetSpec, RecordTermination, TerminateInstance};
+use navarch_provider::MachineState;
 
 use super::*;
-use crate::{
-    controllers::testing::{Call, TestFleet, machine, pool, spec},
-    provider::MachineState,
-};
+use crate::testing::{Call, TestFleet, machine, pool, spec};
 
 pub(super) const MINE: &str = "cluster-1";
 

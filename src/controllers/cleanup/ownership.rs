@@ -2,8 +2,7 @@
 
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::ProviderSpec;
-
-use crate::provider::{Machine, labels};
+use navarch_provider::{Machine, labels};
 
 /// The value of a machine's label, unless it is missing or empty.
 pub(super) fn label<'a>(machine: &'a Machine, key: &str) -> Option<&'a str> {

@@ -3,8 +3,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::fleet::{DropExpired, ExpireCommands, PausePool, proposal::Kind};
-
-use crate::leader::{Controller, LeaderSession, Report};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "retention";
 /// Expiry never costs more than one entry of each kind a second.
@@ -14,7 +13,7 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 
 /// Expires commands past their deadline, resumes pools whose pause has run out, and drops records that retention no
 /// longer keeps. Proposes only when something is due: an idle fleet writes nothing.
-pub(in crate::controllers) struct Retention;
+pub(crate) struct Retention;
 
 #[async_trait]
 impl Controller for Retention {

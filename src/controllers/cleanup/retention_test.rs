@@ -4,7 +4,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::controllers::testing::{TestFleet, pool, words};
+use crate::testing::{TestFleet, pool, words};
 
 fn planned(world: &TestFleet) -> Vec<String> {
     words(&plan(&world.fleet(), LogTime::from_ms(world.now_ms())))

@@ -4,19 +4,18 @@ use async_trait::async_trait;
 use navarch_fleet::{FleetState, Instance, InstanceState, ProviderName};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
-
-use crate::controllers::{
-    Providers,
-    cloud::in_flight_calls::{Due, InFlightCalls},
-    cloud::rate_limited_provider::RateLimitedProvider,
-    periods::BUSY_PERIOD,
-    periods::IDLE_PERIOD,
+use navarch_provider::{
+    Conclusion, Machine, MachineState, ProviderError, Termination, observes, timestamp::millis,
 };
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
 use crate::{
-    leader::{Controller, LeaderSession, Report},
-    provider::{
-        Conclusion, Machine, MachineState, ProviderError, Termination, observes, timestamp::millis,
+    Providers,
+    cloud::{
+        in_flight_calls::{Due, InFlightCalls},
+        rate_limited_provider::RateLimitedProvider,
     },
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
 };
 
 const NAME: &str = "terminator";
@@ -30,7 +29,7 @@ const MISSING_FOR: Duration = Duration::from_secs(60);
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Sees every failed or terminating machine to its end at the provider: asks until the provider says gone.
-pub(in crate::controllers) struct Terminator {
+pub(crate) struct Terminator {
     providers: Arc<Providers>,
     calls: InFlightCalls<Result<Sight, ProviderError>>,
     /// What is known of machines that are not gone yet; dies with the session.
@@ -58,7 +57,7 @@ enum Sight {
 }
 
 impl Terminator {
-    pub(in crate::controllers) fn new(providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>) -> Self {
         Self { providers, calls: InFlightCalls::new(), asked: BTreeMap::new() }
     }
 

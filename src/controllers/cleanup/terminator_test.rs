@@ -2,7 +2,7 @@ use navarch_cluster::ReplicaId;
 use navarch_proto::fleet::{FailInstance, FailureKind};
 
 use super::*;
-use crate::controllers::testing::{Call, TestFleet, machine, pool};
+use crate::testing::{Call, TestFleet, machine, pool};
 
 fn terminating() -> TestFleet {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);

@@ -3,17 +3,17 @@
 use futures::future::join_all;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
+use navarch_provider::{Machine, MachineState};
+use navarch_store::{
+    leader::{LeaderSession, Report},
+    liveness,
+};
 
 use super::{
     listing_history::Absence,
     orphans::{Orphans, PATIENCE},
 };
-use crate::{
-    controllers::breaker::breaker_check::BreakerCheck,
-    leader::{LeaderSession, Report},
-    liveness,
-    provider::{Machine, MachineState},
-};
+use crate::breaker::breaker_check::BreakerCheck;
 
 /// Machines that the provider is asked about by name after one listing; the rest is asked about after the next.
 const LOOKS_AT_ONCE: usize = 32;

@@ -11,11 +11,11 @@ use futures::{
 use navarch_fleet::{FleetState, Instance, InstanceId, InstanceState, ProviderName};
 use navarch_host::{Clock, Instant};
 
-use crate::controllers::cloud::rate_limited_provider::RateLimitedProvider;
+use crate::cloud::rate_limited_provider::RateLimitedProvider;
 
 /// Provider calls under way, one an instance. They outlive the pass that began them, and each provider has
 /// its own share, so that one which hangs holds up nobody else; they die with their controller's session.
-pub(in crate::controllers) struct InFlightCalls<T> {
+pub(crate) struct InFlightCalls<T> {
     under_way: FuturesUnordered<BoxFuture<'static, (Arc<Instance>, T)>>,
     instances: BTreeSet<InstanceId>,
     per_provider: BTreeMap<ProviderName, usize>,
@@ -23,10 +23,10 @@ pub(in crate::controllers) struct InFlightCalls<T> {
 
 /// Instances that a provider should be asked about, by provider, the first first.
 #[derive(Default)]
-pub(in crate::controllers) struct Due(BTreeMap<ProviderName, VecDeque<Arc<Instance>>>);
+pub(crate) struct Due(BTreeMap<ProviderName, VecDeque<Arc<Instance>>>);
 
 impl<T: Send + 'static> InFlightCalls<T> {
-    pub(in crate::controllers) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             under_way: FuturesUnordered::new(),
             instances: BTreeSet::new(),
@@ -40,7 +40,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
     }
 
     /// The instances in `state` that `is_time` names and about which no call is under way.
-    pub(in crate::controllers) fn due(
+    pub(crate) fn due(
         &self,
         fleet: &FleetState,
         state: InstanceState,
@@ -56,7 +56,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
     }
 
     /// Begins what is due, as far as each provider's share allows.
-    pub(in crate::controllers) fn begin<F>(
+    pub(crate) fn begin<F>(
         &mut self,
         due: &mut Due,
         provider_of: impl Fn(&ProviderName) -> Result<Arc<RateLimitedProvider>, String>,
@@ -81,7 +81,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
     }
 
     /// The next answer; none if nothing is under way, or nothing was answered by `until`.
-    pub(in crate::controllers) async fn next(
+    pub(crate) async fn next(
         &mut self,
         clock: &Clock,
         until: Instant,
@@ -98,10 +98,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
 
 impl Due {
     /// The same, of each provider the least by `key` first.
-    pub(in crate::controllers) fn ordered_by<K: Ord>(
-        mut self,
-        key: impl Fn(&Instance) -> K,
-    ) -> Self {
+    pub(crate) fn ordered_by<K: Ord>(mut self, key: impl Fn(&Instance) -> K) -> Self {
         for instances in self.0.values_mut() {
             instances.make_contiguous().sort_by_key(|instance| key(instance));
         }
@@ -109,7 +106,7 @@ impl Due {
     }
 
     #[cfg(test)]
-    pub(in crate::controllers) fn ids(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
         self.0.values().flatten().map(|instance| instance.id.as_str())
     }
 

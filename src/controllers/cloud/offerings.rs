@@ -4,8 +4,7 @@ use std::{
 };
 
 use navarch_host::{Clock, Instant};
-
-use crate::provider::{InstanceType, ProviderError};
+use navarch_provider::{InstanceType, ProviderError};
 
 /// What a provider offers is asked again after this long, whether it answered or not.
 const ASK_AGAIN: Duration = Duration::from_secs(60);
@@ -16,7 +15,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// What a provider said last that it rents out, with prices.
 #[derive(Default)]
-pub(in crate::controllers) struct Offerings {
+pub(crate) struct Offerings {
     known: Mutex<Known>,
 }
 
@@ -28,17 +27,17 @@ struct Known {
 
 /// What is known of one instance type.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(in crate::controllers) struct Offering {
+pub(crate) struct Offering {
     /// US dollars an hour, if told.
-    pub(in crate::controllers) price_per_hour: Option<f64>,
+    pub(crate) price_per_hour: Option<f64>,
     /// Whether it is to be had, if told.
-    pub(in crate::controllers) available: Option<bool>,
+    pub(crate) available: Option<bool>,
 }
 
 impl Offerings {
     /// Asks again by `ask`, unless that was done lately. A provider that does not answer is one whose offers are not
     /// known: nobody waits for it again before its time.
-    pub(in crate::controllers) async fn refresh(
+    pub(crate) async fn refresh(
         &self,
         clock: &Clock,
         ask: impl Future<Output = Result<Vec<InstanceType>, ProviderError>>,
@@ -62,12 +61,7 @@ impl Offerings {
     }
 
     /// What is known of `instance_type` in any of `regions`; an empty region is wherever the provider likes.
-    pub(in crate::controllers) fn of(
-        &self,
-        instance_type: &str,
-        regions: &[String],
-        now: Instant,
-    ) -> Offering {
+    pub(crate) fn of(&self, instance_type: &str, regions: &[String], now: Instant) -> Offering {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let answer = known.answer.as_ref().filter(|(at, _)| now.since(*at) <= STALE);
         let Some((_, types)) = answer else { return Offering::default() };

@@ -7,18 +7,15 @@ use bytes::Bytes;
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, SharedRng};
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
-
-use crate::controllers::{
-    bootstrap::access::SshAccess, cloud::rate_limited_provider::RateLimitedProvider,
-};
-use crate::{
+use navarch_provider::{
+    CallCounts, Machine, Provider, ProviderError,
     join_key::{JoinKey, wants_proof},
-    provider::{
-        CallCounts, Machine, Provider, ProviderError, labels,
-        registry::{self, BuildContext},
-        user_data::{Delivery, GroupAddress, compose},
-    },
+    labels,
+    registry::{self, BuildContext},
+    user_data::{Delivery, GroupAddress, compose},
 };
+
+use crate::{bootstrap::access::SshAccess, cloud::rate_limited_provider::RateLimitedProvider};
 
 /// Makes the cloud that a configured provider names, or says why it cannot be called.
 pub type Build = Box<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
@@ -40,11 +37,11 @@ pub struct Providers {
 
 /// How the agents of new machines find this group, and are let in.
 #[derive(Clone, Default)]
-pub(crate) struct AgentDelivery {
-    pub(crate) group: Option<GroupAddress>,
-    pub(crate) join_key: Option<JoinKey>,
+pub struct AgentDelivery {
+    pub group: Option<GroupAddress>,
+    pub join_key: Option<JoinKey>,
     /// This replica made that key itself, so no other replica has it.
-    pub(crate) key_is_local: bool,
+    pub key_is_local: bool,
 }
 
 impl AgentDelivery {
@@ -91,13 +88,15 @@ impl Providers {
 
     /// The same, which counts its calls in `counts`.
     #[must_use]
-    pub(crate) fn counting(self, counts: Arc<CallCounts>) -> Self {
+    #[doc(hidden)]
+    pub fn counting(self, counts: Arc<CallCounts>) -> Self {
         Self { counts, ..self }
     }
 
     /// The same, which gives new machines an agent as `delivery` says.
     #[must_use]
-    pub(crate) fn delivering(self, delivery: AgentDelivery) -> Self {
+    #[doc(hidden)]
+    pub fn delivering(self, delivery: AgentDelivery) -> Self {
         Self { delivery, ..self }
     }
 
@@ -106,7 +105,7 @@ impl Providers {
     /// # Errors
     ///
     /// Its agent would not be let in.
-    pub(in crate::controllers) fn user_data(
+    pub(crate) fn user_data(
         &self,
         (pool, provider): (&PoolSpec, &ProviderSpec),
         instance_id: &str,
@@ -123,11 +122,7 @@ impl Providers {
     }
 
     /// An order's body as the provider gets it: with what must not be in the log.
-    pub(in crate::controllers) fn complete(
-        &self,
-        instance_id: &str,
-        body: &Bytes,
-    ) -> Result<Bytes, String> {
+    pub(crate) fn complete(&self, instance_id: &str, body: &Bytes) -> Result<Bytes, String> {
         match &self.delivery.join_key {
             Some(key) => Ok(key.fill(instance_id, body)),
             None if wants_proof(body) => Err(
@@ -140,28 +135,29 @@ impl Providers {
 
     /// The same, with machines that are set up by `ssh`.
     #[must_use]
-    pub(crate) fn with_ssh(mut self, ssh: SshAccess) -> Self {
+    #[doc(hidden)]
+    pub fn with_ssh(mut self, ssh: SshAccess) -> Self {
         self.ssh = Some(Arc::new(ssh));
         self
     }
 
     /// How new machines are set up, where they have to be.
-    pub(in crate::controllers) fn ssh(&self) -> Option<&Arc<SshAccess>> {
+    pub(crate) fn ssh(&self) -> Option<&Arc<SshAccess>> {
         self.ssh.as_ref()
     }
 
     /// What ids of orders and pauses are drawn from.
-    pub(in crate::controllers) fn chance(&self) -> &SharedRng {
+    pub(crate) fn chance(&self) -> &SharedRng {
         &self.chance
     }
 
     /// The cluster id, with which every machine is labelled.
-    pub(in crate::controllers) fn cluster_id(&self) -> &str {
+    pub(crate) fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
     /// The cloud `name`, or why it cannot be called.
-    pub(in crate::controllers) fn get(
+    pub(crate) fn get(
         &self,
         fleet: &FleetState,
         name: &str,
@@ -183,7 +179,7 @@ impl Providers {
 
     /// A listing of the machines that bear our label, when the cloud may be asked for it. A cloud that ignores the
     /// filter must not have other people's machines taken for ours.
-    pub(in crate::controllers) fn list(
+    pub(crate) fn list(
         &self,
         fleet: &FleetState,
         name: &str,

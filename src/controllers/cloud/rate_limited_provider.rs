@@ -9,9 +9,9 @@ use std::{
 
 use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::ProviderSpec;
+use navarch_provider::{CallCounts, CallRate, Provider, ProviderError};
 
-use crate::controllers::cloud::offerings::{Offering, Offerings};
-use crate::provider::{CallCounts, CallRate, Provider, ProviderError};
+use crate::cloud::offerings::{Offering, Offerings};
 
 /// Calls a second where the configuration says nothing: what large clouds allow for reads and small ones for all.
 const CALLS_PER_SECOND: u32 = 50;
@@ -21,11 +21,11 @@ const CALLS_AT_ONCE: u32 = 32;
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
 /// A cloud, and how fast it may be called. All controllers share it, since a cloud limits an account, not a caller.
-pub(in crate::controllers) struct RateLimitedProvider {
+pub(crate) struct RateLimitedProvider {
     provider: Arc<dyn Provider>,
     clock: Clock,
     /// Calls at once, of each controller.
-    pub(in crate::controllers) at_once: usize,
+    pub(crate) at_once: usize,
     bucket: Mutex<Bucket>,
     /// For orders, where the provider takes fewer of them.
     orders: Option<Mutex<Bucket>>,
@@ -51,15 +51,11 @@ struct Bucket {
 
 impl RateLimitedProvider {
     /// The same, which counts its calls.
-    pub(in crate::controllers) fn counted(self, counts: Arc<CallCounts>, name: &str) -> Self {
+    pub(crate) fn counted(self, counts: Arc<CallCounts>, name: &str) -> Self {
         Self { counts: Some((counts, name.to_owned())), ..self }
     }
 
-    pub(in crate::controllers) fn new(
-        provider: Arc<dyn Provider>,
-        spec: &ProviderSpec,
-        clock: Clock,
-    ) -> Self {
+    pub(crate) fn new(provider: Arc<dyn Provider>, spec: &ProviderSpec, clock: Clock) -> Self {
         let or = |given, default| if given == 0 { default } else { given };
         let now = clock.now();
         let bucket = |CallRate { at_once, interval }| {
@@ -93,28 +89,28 @@ impl RateLimitedProvider {
     }
 
     /// Notes that it restarts no machines, so that nobody waits for that again.
-    pub(in crate::controllers) fn restarts_none(&self) {
+    pub(crate) fn restarts_none(&self) {
         self.restarts_none.store(true, Ordering::Relaxed);
     }
 
     /// Whether it may restart a machine, as far as is known.
-    pub(in crate::controllers) fn may_restart(&self) -> bool {
+    pub(crate) fn may_restart(&self) -> bool {
         self.provider.may_restart() && !self.restarts_none.load(Ordering::Relaxed)
     }
 
     /// Whether an order may be asked again without a second machine being bought.
-    pub(in crate::controllers) fn remembers_orders(&self) -> bool {
+    pub(crate) fn remembers_orders(&self) -> bool {
         self.provider.remembers_orders()
     }
 
     /// The cloud, when it may be called once. Callers are served in the order in which they came.
-    pub(in crate::controllers) async fn acquire(&self) -> &dyn Provider {
+    pub(crate) async fn acquire(&self) -> &dyn Provider {
         self.wait(&self.bucket).await;
         &*self.provider
     }
 
     /// The same for an order.
-    pub(in crate::controllers) async fn acquire_for_order(&self) -> &dyn Provider {
+    pub(crate) async fn acquire_for_order(&self) -> &dyn Provider {
         if let Some(orders) = &self.orders {
             self.wait(orders).await;
         }
@@ -135,30 +131,23 @@ impl RateLimitedProvider {
     }
 
     /// Asks what the cloud rents out, unless that is known.
-    pub(in crate::controllers) async fn refresh_offers(&self) {
+    pub(crate) async fn refresh_offers(&self) {
         let ask = async { self.heed(self.acquire().await.instance_types().await) };
         self.offerings.refresh(&self.clock, ask).await;
     }
 
     /// See [`Provider::zones`].
-    pub(in crate::controllers) fn zones(&self, instance_type: &str, region: &str) -> Vec<String> {
+    pub(crate) fn zones(&self, instance_type: &str, region: &str) -> Vec<String> {
         self.provider.zones(instance_type, region)
     }
 
     /// What the cloud said last of `instance_type` in any of `regions`.
-    pub(in crate::controllers) fn offering(
-        &self,
-        instance_type: &str,
-        regions: &[String],
-    ) -> Offering {
+    pub(crate) fn offering(&self, instance_type: &str, regions: &[String]) -> Offering {
         self.offerings.of(instance_type, regions, self.clock.now())
     }
 
     /// Hands an answer on; one that asks for a pause keeps all later calls away for it.
-    pub(in crate::controllers) fn heed<T>(
-        &self,
-        answer: Result<T, ProviderError>,
-    ) -> Result<T, ProviderError> {
+    pub(crate) fn heed<T>(&self, answer: Result<T, ProviderError>) -> Result<T, ProviderError> {
         if let Some((counts, name)) = &self.counts {
             counts.note(name, &answer);
         }
@@ -192,7 +181,7 @@ mod tests {
     use navarch_host::FakeClock;
 
     use super::*;
-    use crate::controllers::testing::ScriptedCloud;
+    use crate::testing::ScriptedCloud;
 
     /// Times, in milliseconds, at which `count` calls that are asked for now may be made.
     fn times(paced: &RateLimitedProvider, start: Instant, count: usize) -> Vec<u128> {

@@ -14,17 +14,17 @@ const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
 
 /// Something that may want a person.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::controllers) struct Condition {
-    pub(in crate::controllers) key: String,
-    pub(in crate::controllers) subject: String,
-    pub(in crate::controllers) text: String,
+pub(crate) struct Condition {
+    pub(crate) key: String,
+    pub(crate) subject: String,
+    pub(crate) text: String,
     /// How long it must last.
-    pub(in crate::controllers) lasting: Duration,
+    pub(crate) lasting: Duration,
 }
 
 impl Condition {
     /// The conditions that keep the firing alerts with this key prefix as they are.
-    pub(in crate::controllers) fn still_firing(fleet: &FleetState, prefix: &str) -> Vec<Self> {
+    pub(crate) fn still_firing(fleet: &FleetState, prefix: &str) -> Vec<Self> {
         let firing = fleet.alerts().filter(|one| one.over.is_none() && one.key.starts_with(prefix));
         let condition = |alert: &Arc<Alert>| Self {
             key: alert.key.to_string(),
@@ -37,7 +37,7 @@ impl Condition {
 }
 
 /// Supplies conditions that only the leader knows, because they are not in the replicated state.
-pub(in crate::controllers) trait AlertSource: Send + Sync {
+pub(crate) trait AlertSource: Send + Sync {
     fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition>;
 }
 

@@ -2,12 +2,9 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{Alert, FleetState};
+use navarch_notify::{AlertMessage, AlertWebhook, NotifyError};
 use navarch_proto::fleet::{NotificationsSpec, RecordAlert, proposal::Kind, record_alert::Step};
-
-use crate::{
-    leader::{Controller, LeaderSession, Report},
-    notify::{AlertMessage, AlertWebhook, NotifyError},
-};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "notifications";
 const PERIOD: Duration = Duration::from_secs(5);
@@ -15,11 +12,11 @@ const PERIOD: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_secs(30);
 
 /// Makes whoever is told, or says why that cannot be.
-pub(crate) type BuildWebhook =
+pub type BuildWebhook =
     Arc<dyn Fn(&NotificationsSpec) -> Result<AlertWebhook, NotifyError> + Send + Sync>;
 
 /// Tells of alerts that nobody was told of yet. What was told is in the log; a leader that dies in between tells it again.
-pub(crate) struct AlertSender {
+pub struct AlertSender {
     build: BuildWebhook,
     cluster: String,
     built: Option<(NotificationsSpec, AlertWebhook)>,
@@ -29,7 +26,7 @@ pub(crate) struct AlertSender {
 }
 
 impl AlertSender {
-    pub(crate) fn new(build: BuildWebhook, cluster: String) -> Self {
+    pub fn new(build: BuildWebhook, cluster: String) -> Self {
         Self { build, cluster, built: None, failing: false, tried: BTreeSet::new() }
     }
 

@@ -7,19 +7,17 @@ use async_trait::async_trait;
 use navarch_fleet::{FleetState, LogTime};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordAlert, proposal::Kind, record_alert::Step};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::alert_rules::{AlertSource, conditions};
-use crate::{
-    controllers::periods::IDLE_PERIOD,
-    leader::{Controller, LeaderSession, Report},
-};
+use crate::periods::IDLE_PERIOD;
 
 const NAME: &str = "alerts";
 const PERIOD: Duration = Duration::from_secs(15);
 
 /// Notes what wants a person, once it has lasted, and that it is over. In the log, so that a change of leader tells nobody twice.
 #[derive(Default)]
-pub(in crate::controllers) struct Alerts {
+pub(crate) struct Alerts {
     /// Since when this leader sees what holds.
     since: BTreeMap<String, Instant>,
     sources: Vec<Box<dyn AlertSource>>,
@@ -27,7 +25,7 @@ pub(in crate::controllers) struct Alerts {
 
 impl Alerts {
     /// The same, which also raises alerts for the conditions of `source`.
-    pub(in crate::controllers) fn with_source(mut self, source: Box<dyn AlertSource>) -> Self {
+    pub(crate) fn with_source(mut self, source: Box<dyn AlertSource>) -> Self {
         self.sources.push(source);
         self
     }

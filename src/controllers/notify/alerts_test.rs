@@ -1,7 +1,7 @@
 use navarch_proto::fleet::{ApplyFleetSpec, Budget, HoldPool, SetLevel};
 
 use super::*;
-use crate::controllers::testing::{TestFleet, pool, spec};
+use crate::testing::{TestFleet, pool, spec};
 
 fn keys(world: &TestFleet) -> Vec<String> {
     let fleet = world.fleet();

@@ -3,20 +3,19 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState, PoolName};
 use navarch_host::Instant;
+use navarch_notify::{Notice, Notifier, NotifyError};
 use navarch_proto::api::FleetEvent;
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use crate::controllers::{
-    Notifiers,
-    notify::event_mapping::{after, node_of, time_ms},
-    notify::keyed_calls::{BusyKeys, KeyedCalls},
-    notify::notifiers::Workloads,
-    periods::BUSY_PERIOD,
-    periods::IDLE_PERIOD,
-    retries::Retries,
-};
 use crate::{
-    leader::{Controller, LeaderSession, Report},
-    notify::{Notice, Notifier, NotifyError},
+    Notifiers,
+    notify::{
+        event_mapping::{after, node_of, time_ms},
+        keyed_calls::{BusyKeys, KeyedCalls},
+        notifiers::Workloads,
+    },
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    retries::Retries,
 };
 
 const NAME: &str = "announcer";
@@ -32,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Tells the workload system of cordons and uncordons, as well as that can be done: a notice is tried for a
 /// minute and then given up, and nothing waits for it. Of several changes of a node the last one is told.
-pub(in crate::controllers) struct CordonNotifier {
+pub(crate) struct CordonNotifier {
     notifiers: Arc<Notifiers>,
     /// Up to where the journal was read; none: the session is fresh.
     read_to: Option<u64>,
@@ -66,10 +65,7 @@ impl AnnouncementKind {
 }
 
 impl CordonNotifier {
-    pub(in crate::controllers) fn new(
-        notifiers: Arc<Notifiers>,
-        busy_keys: BusyKeys<String>,
-    ) -> Self {
+    pub(crate) fn new(notifiers: Arc<Notifiers>, busy_keys: BusyKeys<String>) -> Self {
         Self {
             notifiers,
             read_to: None,

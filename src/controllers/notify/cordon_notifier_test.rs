@@ -3,9 +3,9 @@ use navarch_proto::fleet::{
 };
 
 use super::*;
-use crate::controllers::{
-    testing::workloads::{Answer, failed, refused},
-    testing::{TestFleet, pool, spec},
+use crate::testing::{
+    TestFleet, pool, spec,
+    workloads::{Answer, failed, refused},
 };
 
 fn world() -> TestFleet {
@@ -162,8 +162,7 @@ async fn a_node_is_told_one_thing_at_a_time() {
     let world = world();
     let busy_keys = BusyKeys::default();
     let mut announcer = CordonNotifier::new(Arc::clone(&world.notifiers), busy_keys.clone());
-    let mut drainer =
-        crate::controllers::notify::drainer::Drainer::new(Arc::clone(&world.notifiers), busy_keys);
+    let mut drainer = crate::notify::drainer::Drainer::new(Arc::clone(&world.notifiers), busy_keys);
     world.workloads.answer([Answer::Late(Duration::from_secs(3))]);
     cordon(&world, "m-i1", "slow");
     let (announcing, draining) = (world.leader(NAME), world.leader("drainer"));

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use navarch_fleet::{EventKind, FleetState};
 use navarch_proto::fleet::proposal::Kind;
 
-use crate::controllers::notify::event_mapping::{node_of, time_ms};
+use crate::notify::event_mapping::{node_of, time_ms};
 
 /// First and longest pause before a drain is ordered again that the workload system refused, in milliseconds.
 const FIRST_PAUSE_MS: u64 = 60_000;
@@ -12,7 +12,7 @@ const LONGEST_PAUSE_MS: u64 = 1_800_000;
 /// The nodes whose drain the workload system refused lately. A controller that orders drains leaves them alone
 /// for a while: a minute, and twice as long after each further refusal, half an hour at most.
 #[derive(Default)]
-pub(in crate::controllers) struct DrainBackoff {
+pub(crate) struct DrainBackoff {
     read_to: u64,
     refused: BTreeMap<String, Refusal>,
 }
@@ -24,7 +24,7 @@ struct Refusal {
 
 impl DrainBackoff {
     /// Takes up what the journal has that was not there the last time.
-    pub(in crate::controllers) fn read(&mut self, fleet: &FleetState) {
+    pub(crate) fn read(&mut self, fleet: &FleetState) {
         for event in fleet.events_since(self.read_to, usize::MAX) {
             let Some(node_id) = node_of(event) else { continue };
             let is = |kind: EventKind| event.kind == kind.as_str();
@@ -44,12 +44,12 @@ impl DrainBackoff {
     }
 
     /// Whether a node's drain should not be ordered again yet.
-    pub(in crate::controllers) fn hold(&self, node_id: &str, now_ms: u64) -> bool {
+    pub(crate) fn hold(&self, node_id: &str, now_ms: u64) -> bool {
         self.refused.get(node_id).is_some_and(|refusal| now_ms < refusal.until_ms)
     }
 
     /// Whether a step is the drain of a node that should be left alone.
-    pub(in crate::controllers) fn forbid(&self, step: &Kind, now_ms: u64) -> bool {
+    pub(crate) fn forbid(&self, step: &Kind, now_ms: u64) -> bool {
         matches!(step, Kind::DrainNode(drain) if self.hold(&drain.node_id, now_ms))
     }
 

@@ -3,10 +3,9 @@ use navarch_proto::fleet::{
 };
 
 use super::*;
-use crate::controllers::{
+use crate::{
     scaling::scale_down::ScaleDown,
-    testing::workloads::refused,
-    testing::{TestFleet, pool, spec},
+    testing::{TestFleet, pool, spec, workloads::refused},
 };
 
 fn world() -> TestFleet {

@@ -3,22 +3,21 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulerStatus, SchedulingState};
 use navarch_host::Instant;
+use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
 use navarch_proto::fleet::{
     AcceptDrain, FinishDrain, RecordSchedulerNodes, RefuseDrain, SchedulerNodeRecord,
     proposal::Kind,
 };
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use crate::controllers::{
-    Notifiers,
-    notify::keyed_calls::{BusyKeys, KeyedCalls},
-    notify::notifiers::Workloads,
-    periods::BUSY_PERIOD,
-    periods::IDLE_PERIOD,
-    retries::Retries,
-};
 use crate::{
-    leader::{Controller, LeaderSession, Report},
-    notify::{DrainStatus, Notice, Notifier, NotifyError},
+    Notifiers,
+    notify::{
+        keyed_calls::{BusyKeys, KeyedCalls},
+        notifiers::Workloads,
+    },
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    retries::Retries,
 };
 
 const NAME: &str = "drainer";
@@ -32,7 +31,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Sees every drain to its end that no scheduler sees to, see `scheduling`: tells the workload system, asks it until the node is drained, and gives up
 /// at the drain's deadline. Without a workload system a drain is over at once.
-pub(in crate::controllers) struct Drainer {
+pub(crate) struct Drainer {
     notifiers: Arc<Notifiers>,
     calls: KeyedCalls<String, (Arc<Node>, Result<Answer, NotifyError>)>,
     /// When a node is told or asked about again. Dies with the session: a new leader tells at once, which is
@@ -48,10 +47,7 @@ enum Answer {
 }
 
 impl Drainer {
-    pub(in crate::controllers) fn new(
-        notifiers: Arc<Notifiers>,
-        busy_keys: BusyKeys<String>,
-    ) -> Self {
+    pub(crate) fn new(notifiers: Arc<Notifiers>, busy_keys: BusyKeys<String>) -> Self {
         Self { notifiers, calls: KeyedCalls::new(busy_keys), retries: Retries::new() }
     }
 
@@ -166,7 +162,7 @@ fn waits_for(leader: &LeaderSession, node: &Node, message: String) -> Option<Kin
     is_news.then(|| Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record] }))
 }
 
-pub(in crate::controllers) fn finish(node: &Node, why: &str) -> Kind {
+pub(crate) fn finish(node: &Node, why: &str) -> Kind {
     // What the drain was for stays to be read.
     let reason = match &*node.administrative_reason {
         "" => why.to_owned(),
@@ -179,7 +175,7 @@ pub(in crate::controllers) fn finish(node: &Node, why: &str) -> Kind {
     })
 }
 
-pub(in crate::controllers) fn accept(node: &Node) -> Kind {
+pub(crate) fn accept(node: &Node) -> Kind {
     Kind::AcceptDrain(AcceptDrain {
         node_id: node.id.as_str().to_owned(),
         node_revision: node.revision.0,

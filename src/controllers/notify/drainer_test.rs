@@ -2,9 +2,9 @@ use navarch_fleet::EventKind;
 use navarch_proto::fleet::{ApplyFleetSpec, DeclareLost, DrainNode, NotifierSpec, UncordonNode};
 
 use super::*;
-use crate::controllers::{
-    testing::workloads::{Answer, failed, refused, status},
-    testing::{TestFleet, pool, spec},
+use crate::testing::{
+    TestFleet, pool, spec,
+    workloads::{Answer, failed, refused, status},
 };
 
 fn world(notifier: &str) -> TestFleet {

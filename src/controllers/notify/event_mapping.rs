@@ -1,32 +1,31 @@
 //! Fleet events as observers are told them.
 
 use navarch_fleet::{EventKind, FleetState};
+use navarch_notify::{HealthTransition, InstanceFailure};
 use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
-
-use crate::notify::{HealthTransition, InstanceFailure};
 
 /// The failure of a machine that never registered, as events call it.
 const STALE: &str = "stale";
 
 /// The node that an event happened to.
-pub(in crate::controllers) fn node_of(event: &FleetEvent) -> Option<&str> {
+pub(crate) fn node_of(event: &FleetEvent) -> Option<&str> {
     event.subject.strip_prefix("node/")
 }
 
 /// When an event happened, in milliseconds since the Unix epoch.
-pub(in crate::controllers) fn time_ms(event: &FleetEvent) -> u64 {
+pub(crate) fn time_ms(event: &FleetEvent) -> u64 {
     event.time.as_ref().map_or(0, to_unix_ms)
 }
 
 /// What an event made of a field; none: it did not change.
-pub(in crate::controllers) fn after<'a>(event: &'a FleetEvent, field: &str) -> Option<&'a str> {
+pub(crate) fn after<'a>(event: &'a FleetEvent, field: &str) -> Option<&'a str> {
     let change = event.changes.iter().find(|change| change.field == field)?;
     Some(&change.after)
 }
 
 /// The change of a node's health that an event tells of, if it does: by a report, or by an operator who
 /// cleared a verdict. A node that is lost keeps its health.
-pub(in crate::controllers) fn health_transition(
+pub(crate) fn health_transition(
     event: &FleetEvent,
     fleet: &FleetState,
 ) -> Option<HealthTransition> {
@@ -46,10 +45,7 @@ pub(in crate::controllers) fn health_transition(
 }
 
 /// The failure of an instance that an event tells of, if it does.
-pub(in crate::controllers) fn instance_failure(
-    event: &FleetEvent,
-    fleet: &FleetState,
-) -> Option<InstanceFailure> {
+pub(crate) fn instance_failure(event: &FleetEvent, fleet: &FleetState) -> Option<InstanceFailure> {
     if event.kind != EventKind::InstanceFailed.as_str() {
         return None;
     }
@@ -68,7 +64,7 @@ pub(in crate::controllers) fn instance_failure(
 }
 
 /// Whether the machine was bought and never registered.
-pub(in crate::controllers) fn is_stale(failure: &InstanceFailure) -> bool {
+pub(crate) fn is_stale(failure: &InstanceFailure) -> bool {
     failure.failure == STALE
 }
 
@@ -80,7 +76,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::controllers::testing::{TestFleet, pool};
+    use crate::testing::{TestFleet, pool};
 
     /// Without it an observer would be told of what is no change of health, or not which rule decided.
     #[tokio::test(flavor = "current_thread")]

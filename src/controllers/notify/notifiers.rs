@@ -2,19 +2,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use navarch_fleet::{FleetState, PoolName};
 use navarch_host::Clock;
-use navarch_proto::fleet::NotifierSpec;
-use navarch_scheduler::{Scheduler, SchedulerError};
-
-use crate::notify::{
+use navarch_notify::{
     Channels, Environment, NodeHealthObserver, Notifier, NotifyError, is_scheduler, scheduler,
     tells_workloads,
 };
+use navarch_proto::fleet::NotifierSpec;
+use navarch_scheduler::{Scheduler, SchedulerError};
 
 /// Makes those whom a configuration has told, or says why that cannot be.
 pub type BuildChannels = Box<dyn Fn(&NotifierSpec) -> Result<Channels, NotifyError> + Send + Sync>;
 
 /// Makes the scheduler that a configuration names, or says why that cannot be.
-pub(crate) type BuildScheduler =
+pub type BuildScheduler =
     Box<dyn Fn(&NotifierSpec) -> Result<Arc<dyn Scheduler>, SchedulerError> + Send + Sync>;
 
 /// What was built, by the part of the configuration that it was built from.
@@ -52,12 +51,13 @@ impl Notifiers {
     }
 
     /// The same with schedulers that `build` makes.
-    pub(crate) fn with_schedulers(self, build: BuildScheduler) -> Self {
+    #[doc(hidden)]
+    pub fn with_schedulers(self, build: BuildScheduler) -> Self {
         Self { build_scheduler: build, ..self }
     }
 
     /// The workload system of a pool, or why it cannot be told.
-    pub(in crate::controllers) fn notifier(
+    pub(crate) fn notifier(
         &self,
         fleet: &FleetState,
         pool: Option<&PoolName>,
@@ -67,7 +67,7 @@ impl Notifiers {
     }
 
     /// Who the configuration has told of nodes' health, if anybody.
-    pub(in crate::controllers) fn health(
+    pub(crate) fn health(
         &self,
         fleet: &FleetState,
     ) -> Result<Option<Arc<dyn NodeHealthObserver>>, NotifyError> {
@@ -76,7 +76,7 @@ impl Notifiers {
     }
 
     /// The scheduler that `spec` names.
-    pub(in crate::controllers) fn scheduler(
+    pub(crate) fn scheduler(
         &self,
         fleet: &FleetState,
         spec: &NotifierSpec,
@@ -85,7 +85,7 @@ impl Notifiers {
     }
 
     /// Has the next call build the scheduler again, from its files as they are then.
-    pub(in crate::controllers) fn forget_scheduler(&self, spec: &NotifierSpec) {
+    pub(crate) fn forget_scheduler(&self, spec: &NotifierSpec) {
         self.schedulers
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -128,7 +128,7 @@ fn notifiers(fleet: &FleetState) -> impl Iterator<Item = &NotifierSpec> {
 }
 
 /// The schedulers that the configuration names, each once.
-pub(in crate::controllers) fn schedulers(fleet: &FleetState) -> Vec<&NotifierSpec> {
+pub(crate) fn schedulers(fleet: &FleetState) -> Vec<&NotifierSpec> {
     let mut all: Vec<&NotifierSpec> = Vec::new();
     for spec in notifiers(fleet).filter(|spec| is_scheduler(spec)) {
         if !all.contains(&spec) {
@@ -140,7 +140,7 @@ pub(in crate::controllers) fn schedulers(fleet: &FleetState) -> Vec<&NotifierSpe
 
 /// Who learns what becomes of a node's work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::controllers) enum Workloads {
+pub(crate) enum Workloads {
     /// Nobody: there is nothing to wait for.
     Nobody,
     /// A workload system that is told, and asked whether a node is drained.
@@ -151,7 +151,7 @@ pub(in crate::controllers) enum Workloads {
 
 impl Workloads {
     /// Of the machines of a pool, and of those of none.
-    pub(in crate::controllers) fn of(fleet: &FleetState, pool: Option<&PoolName>) -> Self {
+    pub(crate) fn of(fleet: &FleetState, pool: Option<&PoolName>) -> Self {
         match fleet.notifier_of(pool) {
             Some(spec) if is_scheduler(spec) => Self::Scheduler,
             Some(spec) if is_told(spec) => Self::Told,

@@ -3,18 +3,17 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState};
 use navarch_host::Instant;
+use navarch_notify::{NotifyError, Observers};
 use navarch_proto::fleet::{RecordObserved, proposal::Kind};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use crate::controllers::{
-    Notifiers,
-    notify::keyed_calls::{BusyKeys, KeyedCalls},
-    notify::observer_queue::{Change, Listener, ObserverQueue},
-    periods::BUSY_PERIOD,
-    periods::IDLE_PERIOD,
-};
 use crate::{
-    leader::{Controller, LeaderSession, Report},
-    notify::{NotifyError, Observers},
+    Notifiers,
+    notify::{
+        keyed_calls::{BusyKeys, KeyedCalls},
+        observer_queue::{Change, Listener, ObserverQueue},
+    },
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
 };
 
 const NAME: &str = "observation";
@@ -26,7 +25,7 @@ const RECORD_EVERY: u64 = 1_000;
 
 /// Tells observers what the journal has for them, and records how far it has come, so that the next leader
 /// goes on from there. Without observers it records nothing.
-pub(in crate::controllers) struct ObserverDispatcher {
+pub(crate) struct ObserverDispatcher {
     observers: Observers,
     notifiers: Arc<Notifiers>,
     /// One an observer, and the webhook's after them.
@@ -38,7 +37,7 @@ pub(in crate::controllers) struct ObserverDispatcher {
 }
 
 impl ObserverDispatcher {
-    pub(in crate::controllers) fn new(observers: Observers, notifiers: Arc<Notifiers>) -> Self {
+    pub(crate) fn new(observers: Observers, notifiers: Arc<Notifiers>) -> Self {
         let calls = KeyedCalls::new(BusyKeys::default());
         Self { observers, notifiers, feeds: Vec::new(), calls, busy: Vec::new() }
     }

@@ -1,17 +1,15 @@
 use std::sync::Mutex;
 
+use navarch_notify::{HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver};
 use navarch_proto::{
     api::HealthStatus,
     fleet::{ApplyFleetSpec, FailInstance, FailureKind, NotifierSpec, UncordonNode},
 };
 
 use super::*;
-use crate::{
-    controllers::{
-        testing::workloads::{failed, refused},
-        testing::{TestFleet, pool},
-    },
-    notify::{HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver},
+use crate::testing::{
+    TestFleet, pool,
+    workloads::{failed, refused},
 };
 
 const HEALTHY: HealthStatus = HealthStatus::Healthy;
@@ -159,7 +157,7 @@ async fn a_new_leader_goes_on_where_the_last_one_was() {
     assert_eq!(diary.take(), ["m-i1 healthy unhealthy"]);
     // A leader that tells and dies before it can record that: the same index comes again.
     sick(&world, "m-i2");
-    world.group.group.fault([crate::store::LocalFault::Refuse]);
+    world.group.group.fault([navarch_store::LocalFault::Refuse]);
     world.reconcile(&mut observation);
     let first = diary.take_with_indexes();
     world.new_session();

@@ -6,13 +6,13 @@ use std::{
 
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, Instant, PluginCallError, guarded};
+use navarch_notify::{
+    HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, NotifyError,
+};
 
-use crate::controllers::{
+use crate::{
     notify::event_mapping::{health_transition, instance_failure, is_stale},
     retries::Retries,
-};
-use crate::notify::{
-    HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, NotifyError,
 };
 
 /// How many changes wait for one observer; the journal keeps the others.
@@ -24,7 +24,7 @@ const LONGEST_CALL: Duration = Duration::from_secs(30);
 
 /// Who is told.
 #[derive(Clone)]
-pub(in crate::controllers) enum Listener {
+pub(crate) enum Listener {
     /// A callback: one call at a time, in the journal's order.
     Health(Arc<dyn NodeHealthObserver>),
     /// The same for instances.
@@ -35,14 +35,14 @@ pub(in crate::controllers) enum Listener {
 
 /// What is told.
 #[derive(Debug)]
-pub(in crate::controllers) enum Change {
+pub(crate) enum Change {
     Health(HealthTransition),
     Instance(InstanceFailure),
 }
 
 /// The journal as one observer is told it.
-pub(in crate::controllers) struct ObserverQueue {
-    pub(in crate::controllers) listener: Listener,
+pub(crate) struct ObserverQueue {
+    pub(crate) listener: Listener,
     /// Up to where the journal was read.
     read_to: u64,
     /// What was read and not told yet, by the index of its event.
@@ -52,21 +52,21 @@ pub(in crate::controllers) struct ObserverQueue {
 
 impl ObserverQueue {
     /// What comes after the event `told`.
-    pub(in crate::controllers) fn after(told: u64, listener: Listener) -> Self {
+    pub(crate) fn after(told: u64, listener: Listener) -> Self {
         Self { listener, read_to: told, waiting: BTreeMap::new(), retries: Retries::new() }
     }
 
     /// The last event up to which everything was told.
-    pub(in crate::controllers) fn told(&self) -> u64 {
+    pub(crate) fn told(&self) -> u64 {
         self.waiting.keys().next().map_or(self.read_to, |first| first.saturating_sub(1))
     }
 
-    pub(in crate::controllers) fn waits(&self) -> bool {
+    pub(crate) fn waits(&self) -> bool {
         !self.waiting.is_empty()
     }
 
     /// Reads on; how many events have left the journal unread.
-    pub(in crate::controllers) fn read(&mut self, fleet: &FleetState) -> u64 {
+    pub(crate) fn read(&mut self, fleet: &FleetState) -> u64 {
         let missed = fleet.first_event_index().saturating_sub(self.read_to.saturating_add(1));
         self.read_to = self.read_to.saturating_add(missed);
         for event in fleet.events_since(self.read_to, usize::MAX) {
@@ -89,7 +89,7 @@ impl ObserverQueue {
 
     /// What may be told now beside the calls that are under way in the lanes `busy`: its lane, index and
     /// change.
-    pub(in crate::controllers) fn due(
+    pub(crate) fn due(
         &self,
         busy: &BTreeSet<&str>,
         now: Instant,
@@ -124,7 +124,7 @@ impl ObserverQueue {
     }
 
     /// Takes in how the event `index` was received; what a person should know of it.
-    pub(in crate::controllers) fn conclude(
+    pub(crate) fn conclude(
         &mut self,
         index: u64,
         told: Result<(), NotifyError>,
@@ -142,11 +142,7 @@ impl ObserverQueue {
 
 impl Listener {
     /// Tells a change. A panic of the observer counts as a refusal: it would come again.
-    pub(in crate::controllers) async fn tell(
-        self,
-        change: Arc<Change>,
-        clock: Clock,
-    ) -> Result<(), NotifyError> {
+    pub(crate) async fn tell(self, change: Arc<Change>, clock: Clock) -> Result<(), NotifyError> {
         if let (Self::Webhook(webhook), Change::Health(transition)) = (&self, &*change) {
             return webhook.on_health_transition(transition).await;
         }

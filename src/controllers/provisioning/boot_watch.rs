@@ -6,14 +6,12 @@ use std::{
 
 use futures::future::join_all;
 use navarch_fleet::{FleetState, Instance, InstanceId, InstanceState, ProviderName};
+use navarch_provider::{MachineState, ProviderError};
+use navarch_store::leader::LeaderSession;
 
 use crate::{
-    controllers::{
-        Providers,
-        notify::keyed_calls::{BusyKeys, KeyedCalls},
-    },
-    leader::LeaderSession,
-    provider::{MachineState, ProviderError},
+    Providers,
+    notify::keyed_calls::{BusyKeys, KeyedCalls},
 };
 
 /// How long one pass waits for providers. The next pass takes up later responses.

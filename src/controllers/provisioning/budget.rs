@@ -30,7 +30,7 @@ mod tests {
         ApplyFleetSpec, Budget, FailInstance, FailureKind, ScalePool, SetLevel, proposal::Kind,
     };
 
-    use crate::controllers::{
+    use crate::{
         provisioning::provisioner::Provisioner,
         testing::{TestFleet, pool, spec},
     };

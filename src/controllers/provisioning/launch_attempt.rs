@@ -2,13 +2,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use navarch_fleet::{Instance, LogTime};
+use navarch_provider::{Conclusion, Machine, Order, ProviderError, labels, timestamp::millis};
+use navarch_store::leader::LeaderSession;
 
 use super::{sent_orders::SentOrders, withdrawal::is_needed};
-use crate::{
-    controllers::cloud::rate_limited_provider::RateLimitedProvider,
-    leader::LeaderSession,
-    provider::{Conclusion, Machine, Order, ProviderError, labels, timestamp::millis},
-};
+use crate::cloud::rate_limited_provider::RateLimitedProvider;
 
 /// One attempt to send a launch request to its provider.
 pub(super) struct LaunchAttempt {

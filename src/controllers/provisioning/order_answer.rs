@@ -4,16 +4,11 @@ use std::sync::Arc;
 
 use navarch_fleet::{FleetState, Instance, InstanceState};
 use navarch_proto::fleet::{FailInstance, FailureKind, RecordBoot, RecordPurchase, proposal::Kind};
-
-use crate::provider::{Machine, MachineState, ProviderError};
+use navarch_provider::{Machine, MachineState, ProviderError};
 
 /// What a machine that the provider names for an order means for its record. One that is gone already was bought, and ended,
 /// before we heard of it; one that is on its way out is seen to its end.
-pub(in crate::controllers) fn bought(
-    fleet: &FleetState,
-    instance: &Instance,
-    machine: Machine,
-) -> Vec<Kind> {
+pub(crate) fn bought(fleet: &FleetState, instance: &Instance, machine: Machine) -> Vec<Kind> {
     let mut steps = Vec::new();
     if instance.state == InstanceState::Provisioning
         && let Some(holder) = holder(fleet, instance, &machine.id)
@@ -99,7 +94,7 @@ pub(super) fn failure_kind(error: &ProviderError, level: u32) -> FailureKind {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::testing::{TestFleet, machine, pool};
+    use crate::testing::{TestFleet, machine, pool};
 
     /// Without it an order whose machine has a price that is none would stay open for ever, and the machine be paid for.
     #[test]

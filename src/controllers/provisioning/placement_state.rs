@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 
 use navarch_fleet::{FleetState, Instance, LaunchPlace, LogTime};
 use navarch_proto::fleet::{FailureKind, PoolSpec, ProviderSpec};
-
-use crate::provider::drift::{is_spot, is_zone_of, lacks_zone};
+use navarch_provider::drift::{is_spot, is_zone_of, lacks_zone};
 
 /// How long the other zones of a pool come before one in which an order was refused: as long as the longest pause after
 /// refusals.
 const REFUSED_FOR_MS: u64 = 1_800_000;
 
 /// What the next order of a pool goes by; it moves on with each order of a pass.
-pub(in crate::controllers) struct PlacementState<'a> {
+pub(crate) struct PlacementState<'a> {
     /// The pool's orders ever, those of the present pass included.
     pub(super) count: u64,
     zones: Vec<Zone<'a>>,
@@ -37,11 +36,7 @@ struct Zone<'a> {
 
 impl<'a> PlacementState<'a> {
     /// Before the first order of a pass.
-    pub(in crate::controllers) fn first(
-        fleet: &FleetState,
-        pool: &'a PoolSpec,
-        now: LogTime,
-    ) -> Self {
+    pub(crate) fn first(fleet: &FleetState, pool: &'a PoolSpec, now: LogTime) -> Self {
         let count = fleet.pool(&pool.name).map_or(0, |pool| pool.choices);
         let never = LogTime::default();
         let failures = fleet.pool(&pool.name).map_or(&[][..], |pool| &pool.launch_failures);

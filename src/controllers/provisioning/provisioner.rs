@@ -14,23 +14,22 @@ use navarch_host::{
     planted::{self, Bug},
 };
 use navarch_proto::fleet::proposal::Kind;
+use navarch_provider::{Conclusion, Machine, Order, ProviderError};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use crate::controllers::{
+use crate::{
     Providers,
     cloud::in_flight_calls::{Due, InFlightCalls},
-    periods::BUSY_PERIOD,
-    periods::IDLE_PERIOD,
-    provisioning::launch_attempt::{Attempted, LaunchAttempt},
-    provisioning::order_answer::{bought, fail, failure_kind},
-    provisioning::sent_orders::SentOrders,
-    provisioning::shortage::{self, PurchasePlanner},
-    provisioning::unresolved_orders::UnresolvedOrders,
-    provisioning::withdrawal::{unneeded, withdraw},
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    provisioning::{
+        launch_attempt::{Attempted, LaunchAttempt},
+        order_answer::{bought, fail, failure_kind},
+        sent_orders::SentOrders,
+        shortage::{self, PurchasePlanner},
+        unresolved_orders::UnresolvedOrders,
+        withdrawal::{unneeded, withdraw},
+    },
     retries::Retries,
-};
-use crate::{
-    leader::{Controller, LeaderSession, Report},
-    provider::{Conclusion, Machine, Order, ProviderError},
 };
 
 const NAME: &str = "provisioner";
@@ -42,7 +41,7 @@ const NOT_ASKED: Duration = Duration::from_secs(5);
 
 /// Brings every pool up to its target: logs an order before a provider hears of it, and asks until each
 /// order is answered.
-pub(in crate::controllers) struct Provisioner {
+pub(crate) struct Provisioner {
     providers: Arc<Providers>,
     calls: InFlightCalls<Attempted>,
     /// When an unanswered order is asked again. Dies with the session: a new leader asks at once, which is
@@ -61,7 +60,7 @@ struct Complaint {
 }
 
 impl Provisioner {
-    pub(in crate::controllers) fn new(providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>) -> Self {
         let retries = Retries::drawn_from(providers.chance().clone());
         Self {
             providers,
@@ -74,7 +73,7 @@ impl Provisioner {
     }
 
     /// The same, which tells others by `unresolved_orders` what is in doubt.
-    pub(in crate::controllers) fn telling(self, unresolved_orders: UnresolvedOrders) -> Self {
+    pub(crate) fn telling(self, unresolved_orders: UnresolvedOrders) -> Self {
         Self { unresolved_orders, ..self }
     }
 

@@ -1,14 +1,12 @@
 //! The provisioner launches no machine twice, and none that is no longer needed.
 
 use navarch_proto::fleet::{FailureKind, PausePool, ScalePool};
+use navarch_provider::{MachineState, labels};
 
 use super::*;
 use crate::{
-    controllers::{
-        cleanup::orphans::Orphans,
-        testing::{Call, OrderAnswer, TestFleet, machine, pool, spec},
-    },
-    provider::{MachineState, labels},
+    cleanup::orphans::Orphans,
+    testing::{Call, OrderAnswer, TestFleet, machine, pool, spec},
 };
 
 fn scale(target: u32) -> Kind {

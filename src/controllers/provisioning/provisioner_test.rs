@@ -1,12 +1,10 @@
 use navarch_cluster::ReplicaId;
 use navarch_proto::fleet::{HoldPool, RecordPurchase, ScalePool};
+use navarch_provider::MachineState;
+use navarch_store::LocalFault;
 
 use super::*;
-use crate::{
-    controllers::testing::{Call, OrderAnswer, TestFleet, pool, pool_provider, spec},
-    provider::MachineState,
-    store::LocalFault,
-};
+use crate::testing::{Call, OrderAnswer, TestFleet, pool, pool_provider, spec};
 
 fn ambiguous() -> OrderAnswer {
     OrderAnswer::Refused(ProviderError::Ambiguous("reset".to_owned()))
@@ -257,7 +255,7 @@ async fn nothing_is_bought_in_doubt_of_leading() {
 #[tokio::test(flavor = "current_thread")]
 async fn a_cloud_that_hangs_holds_up_nobody_else() {
     let mut other = pool("b", 1, 40);
-    other.providers = vec![crate::controllers::testing::pool_provider("other")];
+    other.providers = vec![crate::testing::pool_provider("other")];
     let world = TestFleet::new(vec![pool("a", 40, 40), other]);
     let late = Duration::from_secs(60);
     world.cloud().answer_orders((0..40).map(|_| OrderAnswer::Late(late)));

@@ -7,11 +7,11 @@ const LOOKED_AT: usize = 32;
 /// How many machines count: those that became ready last.
 const COUNTED: usize = 9;
 /// What is assumed of a pool none of whose newest machines has become ready yet: five minutes.
-pub(in crate::controllers) const DEFAULT_DELAY_MS: u64 = 300_000;
+pub(crate) const DEFAULT_DELAY_MS: u64 = 300_000;
 
 /// How long a machine of the pool takes from its order until its agent registers, in milliseconds: the median
 /// of the last ones that did.
-pub(in crate::controllers) fn provisioning_delay_ms(fleet: &FleetState, pool: &str) -> u64 {
+pub(crate) fn provisioning_delay_ms(fleet: &FleetState, pool: &str) -> u64 {
     let mut last = BinaryHeap::with_capacity(COUNTED + 1);
     for instance in fleet.instances_in_pool(pool).rev().take(LOOKED_AT) {
         let Some(ready_at) = instance.ready_at.filter(|_| !instance.adopted) else { continue };

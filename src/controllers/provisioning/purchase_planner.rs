@@ -5,25 +5,23 @@ use std::collections::BTreeMap;
 use navarch_fleet::{BackoffKey, FleetState, LaunchPlace, LogTime, ProviderName};
 use navarch_host::planted::{self, Bug};
 use navarch_proto::fleet::{PoolProvider, PoolSpec, RequestInstance};
-
-use crate::controllers::{
-    Providers, cloud::offerings::Offering, provisioning::placement_state::PlacementState,
-};
-use crate::provider::{
+use navarch_provider::{
     OrderSpec, OrderTerms,
     drift::{instance_type, is_spot, known_types, regions},
     labels, observes,
     selection::{Candidate, Strategy, rank},
 };
 
+use crate::{Providers, cloud::offerings::Offering, provisioning::placement_state::PlacementState};
+
 /// Orders without an answer that a provider may have, for each that it is asked at once.
 const OPEN_ORDERS: usize = 4;
 
 /// Where machines can be rented now.
-pub(in crate::controllers) struct PurchasePlanner<'a> {
-    pub(in crate::controllers) fleet: &'a FleetState,
-    pub(in crate::controllers) providers: &'a Providers,
-    pub(in crate::controllers) now: LogTime,
+pub(crate) struct PurchasePlanner<'a> {
+    pub(crate) fleet: &'a FleetState,
+    pub(crate) providers: &'a Providers,
+    pub(crate) now: LogTime,
     /// What providers say of a pool's orders that have no clear answer.
     complaints: BTreeMap<&'a str, &'a str>,
 }
@@ -61,31 +59,28 @@ impl Placement<'_> {
 
 impl<'a> PurchasePlanner<'a> {
     /// A planner for a fleet as it stands.
-    pub(in crate::controllers) fn new(
-        (fleet, providers): (&'a FleetState, &'a Providers),
-        now: LogTime,
-    ) -> Self {
+    pub(crate) fn new((fleet, providers): (&'a FleetState, &'a Providers), now: LogTime) -> Self {
         Self { fleet, providers, now, complaints: BTreeMap::new() }
     }
 
     /// The same, which tells people what providers say of open orders.
-    pub(in crate::controllers) fn told(self, complaints: &BTreeMap<&'a str, &'a str>) -> Self {
+    pub(crate) fn told(self, complaints: &BTreeMap<&'a str, &'a str>) -> Self {
         Self { complaints: complaints.clone(), ..self }
     }
 
     /// Why a pool's orders have no clear answer; empty: they have, or are new.
-    pub(in crate::controllers) fn complaint(&self, pool: &str) -> String {
+    pub(crate) fn complaint(&self, pool: &str) -> String {
         self.complaints.get(pool).map(|text| (*text).to_owned()).unwrap_or_default()
     }
 
     /// Whether a provider may restart a machine, as far as is known.
-    pub(in crate::controllers) fn restarts_machines(&self, provider: &str) -> bool {
+    pub(crate) fn restarts_machines(&self, provider: &str) -> bool {
         self.providers.get(self.fleet, provider).is_ok_and(|provider| provider.may_restart())
     }
 
     /// Whether a provider has as many orders of a pool to answer as it can take soon: further ones are logged later, so that they
     /// can still be called off.
-    pub(in crate::controllers) fn is_busy(&self, provider: &str, open: u32) -> bool {
+    pub(crate) fn is_busy(&self, provider: &str, open: u32) -> bool {
         let at_once = self.providers.get(self.fleet, provider).map_or(1, |one| one.at_once);
         open as usize >= at_once.saturating_mul(OPEN_ORDERS)
     }
@@ -93,7 +88,7 @@ impl<'a> PurchasePlanner<'a> {
 
 impl PurchasePlanner<'_> {
     /// The order for one more machine of `pool`, or why none can be made now.
-    pub(in crate::controllers) fn order(
+    pub(crate) fn order(
         &self,
         pool: &PoolSpec,
         instance_id: &str,
@@ -194,11 +189,7 @@ impl PurchasePlanner<'_> {
     }
 
     /// Whether every provider of a pool says that it has no machine, so that one can be had only in the place of another.
-    pub(in crate::controllers) fn is_sold_out(
-        &self,
-        pool: &PoolSpec,
-        placement: &PlacementState<'_>,
-    ) -> bool {
+    pub(crate) fn is_sold_out(&self, pool: &PoolSpec, placement: &PlacementState<'_>) -> bool {
         let places = pool.providers.iter().map(|entry| self.places(pool, entry, placement));
         let places: Vec<_> = places.filter_map(Result::ok).flatten().collect();
         let sold_out = |place: &Placement<'_>| {

@@ -8,12 +8,12 @@ use navarch_host::{
     planted::{self, Bug},
 };
 use navarch_proto::fleet::{HoldPool, PoolSpec, RetryPool, proposal::Kind};
+use navarch_provider::drift::lacks_zone;
 use uuid::Builder;
 
 use super::budget;
-use crate::provider::drift::lacks_zone;
 
-pub(in crate::controllers) use crate::controllers::provisioning::{
+pub(crate) use crate::provisioning::{
     placement_state::PlacementState, purchase_planner::PurchasePlanner,
 };
 
@@ -24,7 +24,7 @@ const ORDERS_PER_PASS: usize = 256;
 const LONGEST_REASON: usize = 500;
 
 /// Why nothing is done for a pool that an operator froze.
-pub(in crate::controllers) const PAUSED: &str = "an operator paused the pool";
+pub(crate) const PAUSED: &str = "an operator paused the pool";
 
 /// Why a pool that is in trouble does not grow.
 const STOPPED: &str =
@@ -36,10 +36,7 @@ const FULL: &str = "as many machines as max_nodes allows are not known to be gon
 /// The orders of every pool whose size is below its target, as far as its maximum leaves room, and for each
 /// pool why nothing is bought for it, or that this no longer holds. Size counts what is booting and what is
 /// merely ordered, so that nothing is bought twice while machines boot.
-pub(in crate::controllers) fn plan(
-    planner: &PurchasePlanner<'_>,
-    mut new_id: impl FnMut() -> String,
-) -> Vec<Kind> {
+pub(crate) fn plan(planner: &PurchasePlanner<'_>, mut new_id: impl FnMut() -> String) -> Vec<Kind> {
     let Some(spec) = planner.fleet.spec() else { return Vec::new() };
     let short = spec.pools.iter().filter(|pool| missing(planner.fleet, pool) > 0).count();
     let mut open = open_orders(planner.fleet);
@@ -58,7 +55,7 @@ pub(in crate::controllers) fn plan(
 }
 
 /// Providers of pools below their targets, where what they offer decides which comes first, or in which zone.
-pub(in crate::controllers) fn offers_wanted(fleet: &FleetState) -> BTreeSet<&str> {
+pub(crate) fn offers_wanted(fleet: &FleetState) -> BTreeSet<&str> {
     let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
     let mut wanted = BTreeSet::new();
     for pool in specs.iter().filter(|pool| missing(fleet, pool) > 0) {
@@ -72,7 +69,7 @@ pub(in crate::controllers) fn offers_wanted(fleet: &FleetState) -> BTreeSet<&str
 }
 
 /// Whether any pool is below its target.
-pub(in crate::controllers) fn is_any(fleet: &FleetState) -> bool {
+pub(crate) fn is_any(fleet: &FleetState) -> bool {
     fleet.spec().is_some_and(|spec| spec.pools.iter().any(|pool| missing(fleet, pool) > 0))
 }
 
@@ -85,7 +82,7 @@ fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
 }
 
 /// How many machines a pool has above its target. One that is being replaced and its replacement count once.
-pub(in crate::controllers) fn above_target(fleet: &FleetState, spec: &PoolSpec) -> u32 {
+pub(crate) fn above_target(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     let target = fleet.pool(&spec.name).map_or(0, |pool| fleet.wanted_size(pool));
     fleet.pool_counts(&spec.name).size().saturating_sub(target)
 }
@@ -192,13 +189,13 @@ fn hold(fleet: &FleetState, pool: &PoolSpec, reason: String) -> Option<Kind> {
 }
 
 /// A reason as a pool's record takes it. Uncut it would differ from what is noted for ever, and be proposed at each pass.
-pub(in crate::controllers) fn as_noted(mut reason: String) -> String {
+pub(crate) fn as_noted(mut reason: String) -> String {
     reason.truncate(reason.floor_char_boundary(LONGEST_REASON));
     reason
 }
 
 /// Sorts by time and is never minted twice (UUID v7).
-pub(in crate::controllers) fn new_instance_id(wall_ms: u64, chance: &SharedRng) -> String {
+pub(crate) fn new_instance_id(wall_ms: u64, chance: &SharedRng) -> String {
     let random: [u8; 10] = chance.bytes();
     format!("i-{}", Builder::from_unix_timestamp_millis(wall_ms, &random).into_uuid().simple())
 }

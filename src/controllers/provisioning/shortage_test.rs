@@ -5,7 +5,7 @@ use navarch_proto::fleet::{
 };
 
 use super::*;
-use crate::controllers::testing::{TestFleet, pool, pool_provider, spec, words};
+use crate::testing::{TestFleet, pool, pool_provider, spec, words};
 
 fn steps(world: &TestFleet) -> Vec<Kind> {
     let fleet = world.fleet();

@@ -3,19 +3,19 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, Instance, InstanceState};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::Liveness,
+};
 
 use super::{
     boot_watch::{Boot, BootWatch},
     order_answer::record_boot,
 };
 use crate::{
-    controllers::{
-        Providers,
-        bootstrap::set_ups::{Progress, SetUps, still_booting},
-        scheduling::schedulers::Schedulers,
-    },
-    leader::{Controller, LeaderSession, Report},
-    liveness::Liveness,
+    Providers,
+    bootstrap::set_ups::{Progress, SetUps, still_booting},
+    scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "stale-instances";
@@ -23,7 +23,7 @@ const NAME: &str = "stale-instances";
 const SHORTEST_PERIOD_MS: u64 = 1_000;
 
 /// Fails launched machines that do not boot, or whose agent does not register. Their termination follows.
-pub(in crate::controllers) struct StaleInstances {
+pub(crate) struct StaleInstances {
     liveness: Arc<Liveness>,
     boot_watch: BootWatch,
     set_ups: SetUps,
@@ -31,7 +31,7 @@ pub(in crate::controllers) struct StaleInstances {
 }
 
 impl StaleInstances {
-    pub(in crate::controllers) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
         Self {
             liveness,
             boot_watch: BootWatch::new(providers),
@@ -41,12 +41,12 @@ impl StaleInstances {
     }
 
     /// The same, which waits for machines that `set_ups` names.
-    pub(in crate::controllers) fn aware_of(self, set_ups: SetUps) -> Self {
+    pub(crate) fn aware_of(self, set_ups: SetUps) -> Self {
         Self { set_ups, ..self }
     }
 
     /// The same, which keeps machines on which a scheduler runs work.
-    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 

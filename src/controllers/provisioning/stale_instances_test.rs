@@ -1,12 +1,10 @@
 use navarch_proto::fleet::{PoolProvider, PoolSpec, RecordBoot};
+use navarch_provider::{Machine, MachineState, labels};
 
 use super::*;
 use crate::{
-    controllers::{
-        provisioning::provisioner::Provisioner,
-        testing::{Call, OrderAnswer, TestFleet, machine, pool, pool_provider, spec},
-    },
-    provider::{Machine, MachineState, labels},
+    provisioning::provisioner::Provisioner,
+    testing::{Call, OrderAnswer, TestFleet, machine, pool, pool_provider, spec},
 };
 
 fn controller(world: &TestFleet) -> StaleInstances {

@@ -4,12 +4,12 @@ use std::{cmp::Reverse, sync::Arc};
 
 use navarch_fleet::{FleetState, Instance, InstanceState, Pool};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
+use navarch_provider::observes;
 
 use super::sent_orders::SentOrders;
-use crate::provider::observes;
 
 /// Closes the unneeded launch requests that no provider has received.
-pub(in crate::controllers) fn withdraw(fleet: &FleetState, sent: &SentOrders) -> Vec<Kind> {
+pub(crate) fn withdraw(fleet: &FleetState, sent: &SentOrders) -> Vec<Kind> {
     let fail = |(order, reason): (&Arc<Instance>, &str)| {
         // Release 0.1.0 does not know `Withdrawn`.
         let kind =
@@ -99,7 +99,7 @@ mod tests {
     use navarch_proto::fleet::{PausePool, ScalePool};
 
     use super::*;
-    use crate::controllers::testing::{TestFleet, pool, words};
+    use crate::testing::{TestFleet, pool, words};
 
     /// Without it whoever types 200 for 20 pays for 200 machines, however soon it is put right; or a machine that is bought already
     /// would be forgotten.

@@ -5,14 +5,11 @@ use navarch_fleet::{
 use navarch_proto::fleet::{
     FailInstance, FailureKind, PoolSpec, TerminateInstance, proposal::Kind,
 };
+use navarch_provider::timestamp::millis;
+use navarch_reports::driver_report::DRIVER_GRACE;
 
 use crate::{
-    agent::driver_report::DRIVER_GRACE,
-    controllers::{
-        notify::drain_backoff::DrainBackoff, replacement::repairs,
-        scheduling::lost_nodes::Protection,
-    },
-    provider::timestamp::millis,
+    notify::drain_backoff::DrainBackoff, replacement::repairs, scheduling::lost_nodes::Protection,
 };
 
 /// A node with an unhealthy event verdict is replaced after this long, however few reports it sends: 10 min.
@@ -22,21 +19,21 @@ const EVENT_PATIENCE_MS: u64 = 600_000;
 const SOON_MS: u64 = 3_900_000;
 
 /// A machine that should be repaired or replaced, and why.
-pub(in crate::controllers) struct ReplacementCandidate<'a> {
-    pub(in crate::controllers) instance: &'a Instance,
-    pub(in crate::controllers) node: &'a Node,
+pub(crate) struct ReplacementCandidate<'a> {
+    pub(crate) instance: &'a Instance,
+    pub(crate) node: &'a Node,
     kind: FailureKind,
-    pub(in crate::controllers) reason: String,
+    pub(crate) reason: String,
     /// What comes before a replacement, or that the replacement need not wait for more reports; none: neither.
-    pub(in crate::controllers) repair: Option<Repair>,
+    pub(crate) repair: Option<Repair>,
     /// How far the restart of a lost machine has come; none: there is to be none.
-    pub(in crate::controllers) restart: Option<RepairStep>,
+    pub(crate) restart: Option<RepairStep>,
     /// Why a lost machine is left alone for now. The replacer sets it from the scheduler's last poll.
-    pub(in crate::controllers) protection: Option<Protection>,
+    pub(crate) protection: Option<Protection>,
 }
 
 /// The same as [`assess`], without a lost machine that still has work: it may run for weeks, and the pool does not wait for that.
-pub(in crate::controllers) fn candidate<'a>(
+pub(crate) fn candidate<'a>(
     fleet: &'a FleetState,
     node: &'a Node,
     now_ms: u64,
@@ -128,23 +125,19 @@ fn is_unhealthy(
 
 impl ReplacementCandidate<'_> {
     /// Whether it is done now, whatever the budgets say: an operator asked for it, or the machine goes in any case.
-    pub(in crate::controllers) fn is_requested(&self, now_ms: u64) -> bool {
+    pub(crate) fn is_requested(&self, now_ms: u64) -> bool {
         let asked = self.repair.is_some() && self.node.health.is_repair_requested();
         asked || self.leaves_soon(now_ms)
     }
 
     /// Whether the cloud takes the machine within the hour, so that its work cannot wait for another one to run.
-    pub(in crate::controllers) fn leaves_soon(&self, now_ms: u64) -> bool {
+    pub(crate) fn leaves_soon(&self, now_ms: u64) -> bool {
         let leaves_at = self.node.health.leaves_at();
         leaves_at.is_some_and(|at| at.as_ms() <= now_ms.saturating_add(SOON_MS))
     }
 
     /// Whether the workload system would not have it drained a while ago: the next one of its pool goes.
-    pub(in crate::controllers) fn is_held(
-        &self,
-        drain_backoff: &DrainBackoff,
-        now_ms: u64,
-    ) -> bool {
+    pub(crate) fn is_held(&self, drain_backoff: &DrainBackoff, now_ms: u64) -> bool {
         let begun = self.is_lost() || self.instance.is_being_replaced();
         match self.node.administrative {
             SchedulingState::Draining(_) | SchedulingState::Terminated => false,
@@ -155,12 +148,12 @@ impl ReplacementCandidate<'_> {
     }
 
     /// Whether nobody works on it any more.
-    pub(in crate::controllers) fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         self.kind == FailureKind::NodeLost
     }
 
     /// The least goes first: nobody works on a lost machine, and a drain that has begun is brought to its end.
-    pub(in crate::controllers) fn urgency(&self) -> (u8, navarch_fleet::LogTime) {
+    pub(crate) fn urgency(&self) -> (u8, navarch_fleet::LogTime) {
         let rank = match (self.kind, self.node.administrative) {
             (FailureKind::NodeLost, _) => 0,
             (_, SchedulingState::Draining(_)) => 1,
@@ -171,7 +164,7 @@ impl ReplacementCandidate<'_> {
 }
 
 /// Drains a machine that still answers; fails it once it is drained, or lost.
-pub(in crate::controllers) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kind> {
+pub(crate) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kind> {
     let ReplacementCandidate { instance, node, kind, reason, .. } = case;
     let drained = match node.administrative {
         SchedulingState::Draining(Drain { drained, .. }) => drained,

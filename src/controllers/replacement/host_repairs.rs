@@ -6,25 +6,25 @@ use navarch_proto::{
     api::{CommandResult, HealthEventType},
     fleet::{AcknowledgeCommand, MarkDelivered, proposal::Kind},
 };
-
-use crate::{
-    agent::driver_report::DRIVER_GRACE,
-    controllers::{Providers, periods::IDLE_PERIOD},
-    leader::{Controller, LeaderSession, Report},
-    provider::{Conclusion, HostFault, ProviderError, Restart, observes, timestamp::millis},
+use navarch_provider::{
+    Conclusion, HostFault, ProviderError, Restart, observes, timestamp::millis,
 };
+use navarch_reports::driver_report::DRIVER_GRACE;
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use crate::{Providers, periods::IDLE_PERIOD};
 
 /// How long a report is sent again that the provider neither accepts nor refuses: 30 min.
 const REPORT_FOR_MS: u64 = 1_800_000;
 
 /// Reports faulty hosts to their providers, and ends each repair when the machine has booted again. A report carries the id of
 /// its command, so the next leader can send it again.
-pub(in crate::controllers) struct HostRepairs {
+pub(crate) struct HostRepairs {
     providers: Arc<Providers>,
 }
 
 impl HostRepairs {
-    pub(in crate::controllers) fn new(providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>) -> Self {
         Self { providers }
     }
 
@@ -88,19 +88,18 @@ impl HostRepairs {
 fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
     let event = node.health.event.as_deref();
     let reason = &node.health.reason;
-    HostFault {
-        id: command.id.to_string(),
-        description: match fleet.unrepaired_gpu(node) {
-            Some(gpu) => {
-                format!("the same GPU {gpu} failed again after this host was repaired: {reason}")
-            }
-            None => reason.to_string(),
-        },
-        gpu_uuid: event.map(|event| event.gpu_uuid.clone()).filter(|uuid| !uuid.is_empty()),
-        xid: event
-            .filter(|event| event.event_type() == HealthEventType::Xid)
-            .map(|event| event.code),
-    }
+    let mut fault = HostFault::default();
+    fault.id = command.id.to_string();
+    fault.description = match fleet.unrepaired_gpu(node) {
+        Some(gpu) => {
+            format!("the same GPU {gpu} failed again after this host was repaired: {reason}")
+        }
+        None => reason.to_string(),
+    };
+    fault.gpu_uuid = event.map(|event| event.gpu_uuid.clone()).filter(|uuid| !uuid.is_empty());
+    fault.xid =
+        event.filter(|event| event.event_type() == HealthEventType::Xid).map(|event| event.code);
+    fault
 }
 
 /// Ends the repair of a machine that has booted again.

@@ -3,12 +3,10 @@
 use navarch_proto::fleet::{
     ApplyFleetSpec, FailInstance, FailureKind, RecordTermination, TerminateInstance,
 };
+use navarch_provider::{HostFault, ProviderError, Restart};
 
 use super::*;
-use crate::{
-    controllers::replacement::host_repairs::HostRepairs,
-    provider::{HostFault, ProviderError, Restart},
-};
+use crate::replacement::host_repairs::HostRepairs;
 
 async fn reserved() -> TestFleet {
     let world = able("").await;

@@ -8,9 +8,8 @@ use navarch_proto::fleet::{
     HoldReplacement, KeepInstance, PoolSpec, RequestInstance, proposal::Kind,
 };
 
-use crate::controllers::{
-    breaker::breaker_check::BreakerCheck,
-    breaker::failure_ratios::FEW,
+use crate::{
+    breaker::{breaker_check::BreakerCheck, failure_ratios::FEW},
     provisioning::shortage::{PAUSED, PlacementState, PurchasePlanner, above_target, as_noted},
     replacement::{
         candidate::{ReplacementCandidate, assess, retire},
@@ -25,13 +24,13 @@ const PER_HOUR_PERCENT: u32 = 10;
 const HOUR_MS: u64 = 3_600_000;
 
 /// One look at all pools: what is replaced now, and why what should be is not.
-pub(in crate::controllers) struct ReplacementPlanner<'a, 's, N> {
-    pub(in crate::controllers) planner: &'a PurchasePlanner<'a>,
-    pub(in crate::controllers) breaker_check: &'a BreakerCheck<'s>,
-    pub(in crate::controllers) now_ms: u64,
+pub(crate) struct ReplacementPlanner<'a, 's, N> {
+    pub(crate) planner: &'a PurchasePlanner<'a>,
+    pub(crate) breaker_check: &'a BreakerCheck<'s>,
+    pub(crate) now_ms: u64,
     /// Mints the ids of orders.
-    pub(in crate::controllers) new_id: N,
-    pub(in crate::controllers) steps: Vec<Kind>,
+    pub(crate) new_id: N,
+    pub(crate) steps: Vec<Kind>,
 }
 
 /// What a pool may still begin.
@@ -67,11 +66,7 @@ enum Stage<'a> {
 
 impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
     /// Plans for one pool, whose machines that should be replaced are `cases`.
-    pub(in crate::controllers) fn pool(
-        &mut self,
-        spec: &PoolSpec,
-        mut cases: Vec<ReplacementCandidate<'_>>,
-    ) {
+    pub(crate) fn pool(&mut self, spec: &PoolSpec, mut cases: Vec<ReplacementCandidate<'_>>) {
         let fleet = self.planner.fleet;
         if fleet.pool(&spec.name).is_some_and(|pool| pool.paused) {
             // What has begun waits, too.

@@ -11,7 +11,7 @@ const PURPOSE: (&str, &str) = ("for", "preflight");
 
 /// The steps of new machines that take no work before they have passed a check: have their agents make it, then have the machine
 /// serve, or give it up.
-pub(in crate::controllers) fn steps(fleet: &FleetState, now_ms: u64) -> impl Iterator<Item = Kind> {
+pub(crate) fn steps(fleet: &FleetState, now_ms: u64) -> impl Iterator<Item = Kind> {
     let waiting = fleet.nodes_wanting_attention().filter(|node| node.awaits_preflight);
     waiting.filter_map(move |node| {
         let instance = fleet.instance_of(node)?;

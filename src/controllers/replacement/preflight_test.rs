@@ -7,7 +7,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::controllers::testing::spec;
+use crate::testing::spec;
 
 /// A pool with a machine whose node has just registered.
 async fn joined() -> TestFleet {

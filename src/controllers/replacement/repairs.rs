@@ -7,7 +7,7 @@ use navarch_proto::{
     fleet::{DrainNode, QueueCommand, RecordVerdict, UncordonNode, proposal::Kind},
 };
 
-use crate::controllers::periods::DRAIN_DEADLINE_MS;
+use crate::periods::DRAIN_DEADLINE_MS;
 
 /// How long an agent may take for a reset, which takes a minute: 15 min, for it runs one command after the other.
 const RESET_DEADLINE_MS: u64 = 900_000;
@@ -21,16 +21,13 @@ const RESTART_DEADLINE_MS: u64 = 900_000;
 const HOST_REPAIR_TIMEOUT_MS: u64 = 86_400_000;
 
 /// What is to be done for a node; none after a repair that an operator asked for and that failed.
-pub(in crate::controllers) fn due(fleet: &FleetState, node: &Node) -> Option<Repair> {
+pub(crate) fn due(fleet: &FleetState, node: &Node) -> Option<Repair> {
     let drains = matches!(node.administrative, SchedulingState::Draining(_));
     fleet.repair(node).filter(|repair| repair.step != RepairStep::Failed || drains)
 }
 
 /// The steps for machines that somebody else rents: what operators asked for.
-pub(in crate::controllers) fn of_standalone_nodes(
-    fleet: &FleetState,
-    now_ms: u64,
-) -> impl Iterator<Item = Kind> {
+pub(crate) fn of_standalone_nodes(fleet: &FleetState, now_ms: u64) -> impl Iterator<Item = Kind> {
     let standalone = fleet.nodes_wanting_attention().filter(|node| node.instance_id.is_none());
     standalone.filter_map(move |node| {
         let repair = due(fleet, node).filter(|one| one.action != RepairAction::Replace)?;
@@ -39,7 +36,7 @@ pub(in crate::controllers) fn of_standalone_nodes(
 }
 
 /// The next step of a repair that a node's agent makes: drain the node, tell the agent, and have the node back in service.
-pub(in crate::controllers) fn next_step(
+pub(crate) fn next_step(
     fleet: &FleetState,
     (node, repair): (&Node, Repair),
     now_ms: u64,
@@ -73,7 +70,7 @@ pub(in crate::controllers) fn next_step(
 }
 
 /// Has an unhealthy node give its work away.
-pub(in crate::controllers) fn drain(node: &Node, now_ms: u64) -> Kind {
+pub(crate) fn drain(node: &Node, now_ms: u64) -> Kind {
     // What is past already leaves no time at all.
     let leaves_at = node.health.leaves_at().map(|at| at.as_ms().max(now_ms + 1));
     Kind::DrainNode(DrainNode {
@@ -121,7 +118,7 @@ fn order(fleet: &FleetState, node: &Node, action: RepairAction, now_ms: u64) -> 
 }
 
 /// Has the provider restart the machine of a lost node; its agent answers once it is back.
-pub(in crate::controllers) fn restart(node: &Node, now_ms: u64) -> Kind {
+pub(crate) fn restart(node: &Node, now_ms: u64) -> Kind {
     let parameters = [
         ("name", RepairAction::Reboot.name().to_owned()),
         ("boot_id", node.boot_id()),
@@ -146,12 +143,12 @@ fn host_repair_timeout_ms(fleet: &FleetState, node: &Node) -> u64 {
 }
 
 /// Whether a lost node's host is to be reported, once no restart is left to try.
-pub(in crate::controllers) fn may_report_host(fleet: &FleetState, node: &Node) -> bool {
+pub(crate) fn may_report_host(fleet: &FleetState, node: &Node) -> bool {
     node.is_lost() && !node.health.latched && fleet.repairs_host_of(node)
 }
 
 /// Finds a lost node unhealthy. The verdict starts the repair of its host, and keeps jobs away if its agent returns before that.
-pub(in crate::controllers) fn faulty_host(fleet: &FleetState, node: &Node) -> Kind {
+pub(crate) fn faulty_host(fleet: &FleetState, node: &Node) -> Kind {
     let reason = "its agent is silent, and no restart brought it back".to_owned();
     let action = RepairAction::RepairHost.name().to_owned();
     let event = DecidingEvent {

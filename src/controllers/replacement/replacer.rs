@@ -3,23 +3,23 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::fleet::proposal::Kind;
-
-use crate::controllers::{
-    Providers,
-    breaker::breaker_check::BreakerCheck,
-    breaker::missing_instances::MissingInstances,
-    notify::drain_backoff::DrainBackoff,
-    periods::BUSY_PERIOD,
-    periods::IDLE_PERIOD,
-    provisioning::shortage::{self, PurchasePlanner},
-    replacement::candidate::{ReplacementCandidate, assess},
-    replacement::planner::ReplacementPlanner,
-    replacement::{preflight, repairs},
-    scheduling::schedulers::Schedulers,
-};
-use crate::{
+use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
+};
+
+use crate::{
+    Providers,
+    breaker::{breaker_check::BreakerCheck, missing_instances::MissingInstances},
+    notify::drain_backoff::DrainBackoff,
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    provisioning::shortage::{self, PurchasePlanner},
+    replacement::{
+        candidate::{ReplacementCandidate, assess},
+        planner::ReplacementPlanner,
+        preflight, repairs,
+    },
+    scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "replacer";
@@ -27,7 +27,7 @@ const NAME: &str = "replacer";
 /// Replaces lost and unhealthy machines of pools with `auto_replace`. Where the maximum leaves room the new one is
 /// bought first, and the old one is drained and failed once the new one runs; else the old one goes first, which lets
 /// the pool's size fall below its target, and the provisioner buys another.
-pub(in crate::controllers) struct Replacer {
+pub(crate) struct Replacer {
     providers: Arc<Providers>,
     drain_backoff: DrainBackoff,
     liveness: Arc<Liveness>,
@@ -36,7 +36,7 @@ pub(in crate::controllers) struct Replacer {
 }
 
 impl Replacer {
-    pub(in crate::controllers) fn new(providers: Arc<Providers>, liveness: Arc<Liveness>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>, liveness: Arc<Liveness>) -> Self {
         let (drain_backoff, missing_instances) =
             (DrainBackoff::default(), MissingInstances::default());
         Self {
@@ -49,16 +49,16 @@ impl Replacer {
     }
 
     /// The same, which knows of machines that listings lack.
-    pub(in crate::controllers) fn aware_of(self, missing_instances: MissingInstances) -> Self {
+    pub(crate) fn aware_of(self, missing_instances: MissingInstances) -> Self {
         Self { missing_instances, ..self }
     }
 
     /// The same, which acts on a lost node only after its scheduler has been polled.
-    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 
-    pub(in crate::controllers) fn plan(
+    pub(crate) fn plan(
         &self,
         fleet: &FleetState,
         now_ms: u64,

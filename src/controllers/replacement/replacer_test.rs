@@ -7,7 +7,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::controllers::testing::{TestFleet, pool, words};
+use crate::testing::{TestFleet, pool, words};
 
 const HEALTHY: HealthStatus = HealthStatus::Healthy;
 const UNHEALTHY: HealthStatus = HealthStatus::Unhealthy;

@@ -6,26 +6,24 @@ use navarch_proto::{
     api::CommandResult,
     fleet::{AcknowledgeCommand, MarkDelivered, proposal::Kind},
 };
+use navarch_provider::{ProviderError, Restart};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::{
-    controllers::{
-        Providers,
-        periods::{BUSY_PERIOD, IDLE_PERIOD},
-    },
-    leader::{Controller, LeaderSession, Report},
-    provider::{ProviderError, Restart},
+    Providers,
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
 };
 
 const NAME: &str = "restarter";
 
 /// Has providers restart machines whose agents are silent, each once: what was asked for and not answered is not asked for again, and
 /// the machine is replaced if it does not come back.
-pub(in crate::controllers) struct Restarter {
+pub(crate) struct Restarter {
     providers: Arc<Providers>,
 }
 
 impl Restarter {
-    pub(in crate::controllers) fn new(providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>) -> Self {
         Self { providers }
     }
 

@@ -6,8 +6,14 @@ use navarch_fleet::{
     FleetState, InstanceState, LogTime, Pool, limits::MAX_REASON_BYTES, needs_demand,
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
+use navarch_scaling::{
+    Autoscalers, Cause, Decision, Gates, Limits, PoolView,
+    metrics_source::{AutoscalerPass, Found, MetricsQuery, Sources, in_service},
+    to_inputs, with_demand,
+};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use crate::controllers::{
+use crate::{
     provisioning::provisioning_delay::provisioning_delay_ms,
     replacement::candidate::candidate,
     scheduling::{
@@ -15,16 +21,11 @@ use crate::controllers::{
         schedulers::{SchedulerAnswer, Schedulers},
     },
 };
-use crate::{
-    leader::{Controller, LeaderSession, Report},
-    metrics_source::{AutoscalerPass, Found, MetricsQuery, Sources, in_service},
-    scaling::{Autoscalers, Cause, Decision, Gates, Limits, PoolView, to_inputs, with_demand},
-};
 
 const NAME: &str = "autoscaler";
 
 /// Sets each pool's target to what its autoscaler asks for, within the pool's limits.
-pub(in crate::controllers) struct Autoscaler {
+pub(crate) struct Autoscaler {
     metrics: Arc<Sources>,
     autoscalers: Autoscalers,
     schedulers: Schedulers,
@@ -43,12 +44,12 @@ struct UnavailableCounts {
 }
 
 impl Autoscaler {
-    pub(in crate::controllers) fn new(metrics: Arc<Sources>, autoscalers: Autoscalers) -> Self {
+    pub(crate) fn new(metrics: Arc<Sources>, autoscalers: Autoscalers) -> Self {
         Self { metrics, autoscalers, schedulers: Schedulers::default() }
     }
 
     /// The same, which goes by what schedulers say.
-    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 

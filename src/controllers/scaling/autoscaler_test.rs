@@ -8,7 +8,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::controllers::{
+use crate::{
     breaker::digest::Digest,
     testing::{TestFleet, pool, words},
 };
@@ -84,7 +84,7 @@ async fn decisions_are_kept_with_what_they_were_made_from() {
 async fn a_paused_pool_is_left_alone() {
     use navarch_proto::fleet::PausePool;
 
-    use crate::controllers::{
+    use crate::{
         provisioning::provisioner::Provisioner, replacement::replacer::Replacer,
         scaling::scale_down::ScaleDown,
     };
@@ -348,11 +348,11 @@ async fn a_decision_on_an_older_pool_is_no_failure_and_changes_nothing() {
 /// it was.
 #[tokio::test(flavor = "current_thread")]
 async fn an_own_autoscaler_that_panics_holds_its_pool_alone() {
-    use crate::scaling::{self, Needs};
+    use navarch_scaling::Needs;
 
     struct Own(&'static str);
 
-    impl scaling::Autoscaler for Own {
+    impl navarch_scaling::Autoscaler for Own {
         fn name(&self) -> &str {
             self.0
         }
@@ -370,7 +370,7 @@ async fn an_own_autoscaler_that_panics_holds_its_pool_alone() {
     let world = TestFleet::new(vec![scaled(1, 4), pool("b", 1, 4)]);
     world.running("i1", "b");
     world.beat("m-i1", 50.0);
-    let own = |name| Arc::new(Own(name)) as Arc<dyn scaling::Autoscaler>;
+    let own = |name| Arc::new(Own(name)) as Arc<dyn navarch_scaling::Autoscaler>;
     let own = [("a".to_owned(), own("x-breaks")), ("b".to_owned(), own("x-three"))];
     let autoscalers = Autoscalers::new(own.into()).unwrap();
     let mut autoscaler = Autoscaler::new(Arc::clone(&world.metrics), autoscalers);

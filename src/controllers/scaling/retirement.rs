@@ -3,16 +3,16 @@ use std::{collections::BTreeMap, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{RemovePool, RemoveProvider, Settings, proposal::Kind};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use crate::controllers::{periods::BUSY_PERIOD, periods::IDLE_PERIOD};
-use crate::leader::{Controller, LeaderSession, Report};
+use crate::periods::{BUSY_PERIOD, IDLE_PERIOD};
 
 const NAME: &str = "retirement";
 
 /// Drops pools and providers that no file has any more once the last of their machines is gone. `scale_down` drains
 /// the machines and gives them back.
 #[derive(Default)]
-pub(in crate::controllers) struct Retirement {
+pub(crate) struct Retirement {
     /// Since when no machine of a provider that goes is known, in milliseconds of LogTime; dies with the session.
     unused_ms: BTreeMap<String, u64>,
 }

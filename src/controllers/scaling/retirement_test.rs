@@ -1,20 +1,17 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, NotifierSpec, PausePool};
+use navarch_scaling::Autoscalers;
+use navarch_store::leader::Controller;
 
 use super::*;
 use crate::{
-    controllers::{
-        cleanup::terminator::Terminator,
-        notify::drainer::Drainer,
-        provisioning::provisioner::Provisioner,
-        replacement::replacer::Replacer,
-        scaling::autoscaler::Autoscaler,
-        scaling::scale_down::ScaleDown,
-        testing::{TestFleet, pool, spec},
-    },
-    leader::Controller,
-    scaling::Autoscalers,
+    cleanup::terminator::Terminator,
+    notify::drainer::Drainer,
+    provisioning::provisioner::Provisioner,
+    replacement::replacer::Replacer,
+    scaling::{autoscaler::Autoscaler, scale_down::ScaleDown},
+    testing::{TestFleet, pool, spec},
 };
 
 /// Pool `a` with two machines that run and one that boots, pool `b` with none.

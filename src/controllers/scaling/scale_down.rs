@@ -6,8 +6,13 @@ use navarch_proto::fleet::{
     DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, TerminateInstance, UncordonNode,
     proposal::Kind,
 };
+use navarch_scaling::{removal_order, surplus};
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::Liveness,
+};
 
-use crate::controllers::{
+use crate::{
     notify::drain_backoff::DrainBackoff,
     periods::DRAIN_DEADLINE_MS,
     provisioning::shortage::as_noted,
@@ -18,29 +23,24 @@ use crate::controllers::{
         schedulers::{SchedulerAnswer, Schedulers},
     },
 };
-use crate::{
-    leader::{Controller, LeaderSession, Report},
-    liveness::Liveness,
-    scaling::{removal_order, surplus},
-};
 
 const NAME: &str = "scale-down";
 
 /// Gives back what a pool has too many of, which is all of it when the pool retires: drained first, terminated
 /// afterwards. Of a pool with a scheduler the idle machines go first, and none while the scheduler is silent.
-pub(in crate::controllers) struct ScaleDown {
+pub(crate) struct ScaleDown {
     liveness: Arc<Liveness>,
     schedulers: Schedulers,
     drain_backoff: DrainBackoff,
 }
 
 impl ScaleDown {
-    pub(in crate::controllers) fn new(liveness: Arc<Liveness>) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
         Self { liveness, schedulers: Schedulers::default(), drain_backoff: DrainBackoff::default() }
     }
 
     /// The same, which goes by what schedulers say.
-    pub(in crate::controllers) fn asking(self, schedulers: Schedulers) -> Self {
+    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 

@@ -4,7 +4,7 @@ use navarch_proto::{
 };
 
 use super::*;
-use crate::controllers::testing::{TestFleet, pool, words};
+use crate::testing::{TestFleet, pool, words};
 
 fn planned(world: &TestFleet) -> Vec<String> {
     let controller = ScaleDown::new(Arc::clone(&world.liveness));

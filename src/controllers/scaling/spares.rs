@@ -3,26 +3,26 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, Node, Pool, PoolName};
 use navarch_proto::fleet::{ActivateSpare, ReserveSpare, proposal::Kind};
-
-use crate::{
-    controllers::{
-        periods::IDLE_PERIOD,
-        scheduling::schedulers::{SchedulerAnswer, Schedulers},
-    },
+use navarch_scaling::removal_order;
+use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
-    scaling::removal_order,
+};
+
+use crate::{
+    periods::IDLE_PERIOD,
+    scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };
 
 /// Keeps as many nodes of a pool in service as its target: spares step in, and nodes above the target become spares. No budget or
 /// breaker holds that up, because it buys and ends nothing.
-pub(in crate::controllers) struct Spares {
+pub(crate) struct Spares {
     liveness: Arc<Liveness>,
     schedulers: Schedulers,
 }
 
 impl Spares {
-    pub(in crate::controllers) fn new(liveness: Arc<Liveness>, schedulers: Schedulers) -> Self {
+    pub(crate) fn new(liveness: Arc<Liveness>, schedulers: Schedulers) -> Self {
         Self { liveness, schedulers }
     }
 

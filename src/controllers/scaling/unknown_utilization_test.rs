@@ -7,15 +7,13 @@ use navarch_proto::{
         proposal::Kind,
     },
 };
+use navarch_scaling::{Autoscalers, removal_order};
 use rstest::rstest;
 
 use super::autoscaler::Autoscaler;
 use crate::{
-    controllers::{
-        breaker::digest::Digest,
-        testing::{TestFleet, pool},
-    },
-    scaling::{Autoscalers, removal_order},
+    breaker::digest::Digest,
+    testing::{TestFleet, pool},
 };
 
 const UNKNOWN: f64 = f64::NAN;

@@ -2,10 +2,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{FleetState, Instance, needs_demand};
 use navarch_proto::fleet::{Demand, PoolSpec};
+use navarch_provider::catalogue::abstract_type;
 use navarch_scheduler::{PoolWork, demands};
 
 use super::{drain_reasons::is_by_hand, schedulers::SchedulerView};
-use crate::provider::catalogue::abstract_type;
 
 /// Kinds of other reasons to wait that are named.
 const NAMED: usize = 3;
@@ -83,11 +83,7 @@ fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch
 }
 
 /// How many machines a pool needs: those at work, those that somebody holds, and those that waiting work asks for.
-pub(in crate::controllers) fn demand_of(
-    fleet: &FleetState,
-    spec: &PoolSpec,
-    view: &SchedulerView,
-) -> Demand {
+pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> Demand {
     let waiting = waiting(fleet, spec, view);
     let (busy, held) = occupied(fleet, &spec.name, view);
     let nodes =

@@ -2,15 +2,15 @@
 
 use navarch_fleet::{Node, SchedulingState};
 
-pub(in crate::controllers) fn above_target(pool: &str) -> String {
+pub(crate) fn above_target(pool: &str) -> String {
     format!("pool {pool} is above its target")
 }
 
-pub(in crate::controllers) fn removal(pool: &str) -> String {
+pub(crate) fn removal(pool: &str) -> String {
     format!("pool {pool} is being removed")
 }
 
-pub(in crate::controllers) fn is_scale_down(node: &Node) -> bool {
+pub(crate) fn is_scale_down(node: &Node) -> bool {
     let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
     [above_target, removal]
         .iter()

@@ -3,9 +3,9 @@ use std::collections::BTreeMap;
 use futures::future::join_all;
 use navarch_fleet::FleetState;
 use navarch_scheduler::Scheduler;
+use navarch_store::leader::Report;
 
 use super::schedulers::SchedulerView;
-use crate::leader::Report;
 
 /// Nodes that one pass writes to. A new leader goes through all nodes, and drains must not wait for that.
 const NODES_PER_PASS: usize = 32;

@@ -9,7 +9,7 @@ use super::{
     occupation::describe_work,
     schedulers::{SchedulerAnswer, SchedulerView, Schedulers},
 };
-use crate::controllers::notify::alert_rules::{AlertSource, Condition};
+use crate::notify::alert_rules::{AlertSource, Condition};
 
 /// How long work may stay on a node that does not respond to its scheduler. Slurm's `SlurmdTimeout` and Kubernetes' default toleration
 /// of an unreachable node are 5 minutes, and jobs end some time later.
@@ -19,7 +19,7 @@ const BRIEF: Duration = Duration::from_secs(60);
 
 /// Why the machine of a lost node is neither restarted nor replaced now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::controllers) enum Protection {
+pub(crate) enum Protection {
     /// The scheduler has not been polled since the loss.
     NotPolled,
     /// The scheduler does not respond, with the error.
@@ -36,7 +36,7 @@ pub(in crate::controllers) enum Protection {
 
 impl Protection {
     /// Whether it normally ends with the next poll.
-    pub(in crate::controllers) fn is_brief(&self) -> bool {
+    pub(crate) fn is_brief(&self) -> bool {
         matches!(self, Self::NotPolled | Self::NotCordoned { .. })
     }
 
@@ -52,7 +52,7 @@ impl Protection {
     }
 
     /// A sentence for the operator.
-    pub(in crate::controllers) fn describe(&self, node: &Node) -> String {
+    pub(crate) fn describe(&self, node: &Node) -> String {
         format!(
             "node {} sends no heartbeats, and is neither restarted nor replaced: {self}",
             node.id
@@ -127,7 +127,7 @@ impl SchedulerView {
 
 impl Schedulers {
     /// Why a lost node's machine must be left alone; none: it need not be, or the node is not lost.
-    pub(in crate::controllers) fn protection(
+    pub(crate) fn protection(
         &self,
         fleet: &FleetState,
         node: &Node,
@@ -145,7 +145,7 @@ impl Schedulers {
     }
 
     /// Why a machine without a node in the fleet may be running work. `names` are its ids and names.
-    pub(in crate::controllers) fn work_without_node(
+    pub(crate) fn work_without_node(
         &self,
         fleet: &FleetState,
         pool: &str,

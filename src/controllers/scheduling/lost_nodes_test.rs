@@ -10,18 +10,16 @@ use navarch_proto::{
         proposal::Kind,
     },
 };
+use navarch_provider::{Machine, MachineState, labels};
+use navarch_store::leader::Controller;
 
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
-    controllers::{
-        cleanup::orphans::Orphans,
-        notify::alerts::Alerts,
-        provisioning::stale_instances::StaleInstances,
-        replacement::replacer::Replacer,
-        testing::{TestFleet, machine, pool, scheduler::ScriptedScheduler, spec},
-    },
-    leader::Controller,
-    provider::{Machine, MachineState, labels},
+    cleanup::orphans::Orphans,
+    notify::alerts::Alerts,
+    provisioning::stale_instances::StaleInstances,
+    replacement::replacer::Replacer,
+    testing::{TestFleet, machine, pool, scheduler::ScriptedScheduler, spec},
 };
 
 struct World {

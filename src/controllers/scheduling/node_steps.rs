@@ -3,7 +3,7 @@ use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{Eviction, SchedulerNode};
 
 use super::{lost_nodes::is_acted_on, occupation::describe_work};
-use crate::controllers::notify::drainer::{accept, finish};
+use crate::notify::drainer::{accept, finish};
 
 /// So long after its deadline a drain waits for work that was told to end, in milliseconds.
 const ENDING_MS: u64 = 60_000;

@@ -8,7 +8,7 @@ const NAMED: usize = 3;
 
 /// What a scheduler says of a machine, what may go first before what should stay longest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::controllers) enum Occupation {
+pub(crate) enum Occupation {
     /// Nothing runs there.
     Idle,
     /// Work runs there.
@@ -20,11 +20,7 @@ pub(in crate::controllers) enum Occupation {
 impl SchedulerView {
     /// What the scheduler says of a machine. One that it does not know is idle, unless it could be the one on which a node runs
     /// work that no machine was found for.
-    pub(in crate::controllers) fn occupation(
-        &self,
-        fleet: &FleetState,
-        instance: &Instance,
-    ) -> Occupation {
+    pub(crate) fn occupation(&self, fleet: &FleetState, instance: &Instance) -> Occupation {
         let node = fleet.node_of_instance(instance.id.as_str());
         match node.and_then(|node| self.node(node.id.as_str())) {
             Some(seen) if !seen.work.is_empty() => Occupation::Busy,

@@ -12,6 +12,7 @@ use navarch_proto::fleet::{
     NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
 };
 use navarch_scheduler::{Scheduler, SchedulerError, Snapshot};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
     health_conditions::HealthConditions,
@@ -20,20 +21,17 @@ use super::{
     schedulers::{SchedulerView, Schedulers},
 };
 use crate::{
-    controllers::{
-        Notifiers,
-        notify::{
-            drainer::{accept, finish},
-            keyed_calls::{BusyKeys, KeyedCalls},
-            notifiers::schedulers,
-        },
-        periods::{BUSY_PERIOD, IDLE_PERIOD},
-        retries::Retries,
+    Notifiers,
+    notify::{
+        drainer::{accept, finish},
+        keyed_calls::{BusyKeys, KeyedCalls},
+        notifiers::schedulers,
     },
-    leader::{Controller, LeaderSession, Report},
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    retries::Retries,
 };
 
-pub(in crate::controllers) const NAME: &str = "scheduler-nodes";
+pub(crate) const NAME: &str = "scheduler-nodes";
 /// Between two looks at a scheduler. What somebody does on either side is seen on the other within two of them.
 const LOOK_EVERY: Duration = Duration::from_secs(4);
 /// How long one pass waits for schedulers; a later answer is taken up by the next pass.
@@ -55,7 +53,7 @@ const CHANGES: &[&str] = &[
 ];
 
 /// Looks at every scheduler again and again, has its nodes follow the fleet's, and tells the fleet what people do there.
-pub(in crate::controllers) struct SchedulerNodes {
+pub(crate) struct SchedulerNodes {
     notifiers: Arc<Notifiers>,
     schedulers: Schedulers,
     calls: KeyedCalls<String, (Report, Memory)>,
@@ -78,7 +76,7 @@ struct Memory {
 }
 
 impl SchedulerNodes {
-    pub(in crate::controllers) fn new(notifiers: Arc<Notifiers>, schedulers: Schedulers) -> Self {
+    pub(crate) fn new(notifiers: Arc<Notifiers>, schedulers: Schedulers) -> Self {
         Self {
             notifiers,
             schedulers,

@@ -4,17 +4,16 @@ use std::{
 };
 
 use navarch_fleet::{FleetState, PoolName};
+use navarch_notify::is_scheduler;
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerNode, Snapshot};
-
-use crate::notify::is_scheduler;
 
 /// What was said longer ago, in milliseconds, is no longer taken for what is. Several looks have failed or hang by then.
 const HOLDS_FOR_MS: u64 = 30_000;
 
 /// What each scheduler said last. Dies with the session: a new leader looks first.
 #[derive(Clone, Default)]
-pub(in crate::controllers) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, Said)>>>);
+pub(crate) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, Said)>>>);
 
 struct Said {
     at_ms: u64,
@@ -23,7 +22,7 @@ struct Said {
 
 /// What is known of a pool's work.
 #[derive(Clone, Debug)]
-pub(in crate::controllers) enum SchedulerAnswer {
+pub(crate) enum SchedulerAnswer {
     /// Nobody can be asked.
     NoScheduler,
     /// This session has not asked yet, or waits for the first answer.
@@ -36,7 +35,7 @@ pub(in crate::controllers) enum SchedulerAnswer {
 
 /// A snapshot, and which of its nodes are the fleet's.
 #[derive(Debug, Default)]
-pub(in crate::controllers) struct SchedulerView {
+pub(crate) struct SchedulerView {
     /// What people call the scheduler.
     pub(super) name: &'static str,
     pub(super) snapshot: Snapshot,
@@ -73,12 +72,7 @@ impl Schedulers {
     }
 
     /// What the scheduler of a pool's machines says now.
-    pub(in crate::controllers) fn of(
-        &self,
-        fleet: &FleetState,
-        pool: &PoolName,
-        now_ms: u64,
-    ) -> SchedulerAnswer {
+    pub(crate) fn of(&self, fleet: &FleetState, pool: &PoolName, now_ms: u64) -> SchedulerAnswer {
         self.of_any(fleet, Some(pool), now_ms)
     }
 

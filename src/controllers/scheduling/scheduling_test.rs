@@ -6,15 +6,13 @@ use navarch_proto::fleet::{
     Autoscaling, CordonNode, Demand, DrainNode, NotifierSpec, RecordTermination, ScalePool,
     SlurmSpec, TerminateInstance, UncordonNode, Workload, autoscaling::Strategy, proposal::Kind,
 };
+use navarch_scaling::Autoscalers;
+use navarch_store::leader::Report;
 
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
-    controllers::{
-        scaling::{autoscaler::Autoscaler, scale_down::ScaleDown},
-        testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec},
-    },
-    leader::Report,
-    scaling::Autoscalers,
+    scaling::{autoscaler::Autoscaler, scale_down::ScaleDown},
+    testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec},
 };
 
 struct World {

@@ -4,15 +4,14 @@ use std::{collections::VecDeque, sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
 use navarch_host::Clock;
-
-use crate::provider::{
+use navarch_provider::{
     HostFault, InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart,
     Termination,
 };
 
 /// A cloud that keeps a list of calls and answers them as it is told; else as a cloud would that boots and
 /// ends machines at once.
-pub(in crate::controllers) struct ScriptedCloud {
+pub(crate) struct ScriptedCloud {
     clock: Clock,
     script: Mutex<Script>,
 }
@@ -34,7 +33,7 @@ struct Script {
 
 /// A call that came.
 #[derive(Clone, Debug, PartialEq)]
-pub(in crate::controllers) enum Call {
+pub(crate) enum Call {
     Order(Order),
     Terminate(String),
     Get(String),
@@ -43,7 +42,7 @@ pub(in crate::controllers) enum Call {
 }
 
 /// How an order is answered.
-pub(in crate::controllers) enum OrderAnswer {
+pub(crate) enum OrderAnswer {
     Sold(MachineState),
     Refused(ProviderError),
     /// After this long.
@@ -51,76 +50,67 @@ pub(in crate::controllers) enum OrderAnswer {
 }
 
 impl ScriptedCloud {
-    pub(in crate::controllers) fn new(clock: Clock) -> Self {
+    pub(crate) fn new(clock: Clock) -> Self {
         Self { clock, script: Mutex::default() }
     }
 
-    pub(in crate::controllers) fn answer_host_repair(
-        &self,
-        answer: Result<Restart, ProviderError>,
-    ) {
+    pub(crate) fn answer_host_repair(&self, answer: Result<Restart, ProviderError>) {
         self.script.lock().unwrap().host_repairs.push_back(answer);
     }
 
-    pub(in crate::controllers) fn answer_orders(
-        &self,
-        answers: impl IntoIterator<Item = OrderAnswer>,
-    ) {
+    pub(crate) fn answer_orders(&self, answers: impl IntoIterator<Item = OrderAnswer>) {
         self.script.lock().unwrap().orders.extend(answers);
     }
 
-    pub(in crate::controllers) fn answer_ends(
+    pub(crate) fn answer_ends(
         &self,
         answers: impl IntoIterator<Item = Result<Termination, ProviderError>>,
     ) {
         self.script.lock().unwrap().ends.extend(answers);
     }
 
-    pub(in crate::controllers) fn answer_sights(
-        &self,
-        answers: impl IntoIterator<Item = Option<MachineState>>,
-    ) {
+    pub(crate) fn answer_sights(&self, answers: impl IntoIterator<Item = Option<MachineState>>) {
         self.script.lock().unwrap().sights.extend(answers);
     }
 
     /// What is offered from now on: the type that tests order.
-    pub(in crate::controllers) fn offering(&self, price_per_hour: f64, available: bool) {
+    pub(crate) fn offering(&self, price_per_hour: f64, available: bool) {
         let name = "h100-8x";
         let json = serde_json::json!({ "name": name, "price_per_hour": price_per_hour, "available": available });
         self.script.lock().unwrap().offerings = vec![serde_json::from_value(json).unwrap()];
     }
 
     /// What is listed from now on.
-    pub(in crate::controllers) fn list_from_now(&self, machines: Vec<Machine>) {
+    pub(crate) fn list_from_now(&self, machines: Vec<Machine>) {
         self.script.lock().unwrap().listing = Some(machines);
     }
 
     /// From now on it is a cloud that knows no idempotency keys.
-    pub(in crate::controllers) fn forget_orders(&self) {
+    pub(crate) fn forget_orders(&self) {
         self.script.lock().unwrap().forgets_orders = true;
     }
 
-    pub(in crate::controllers) fn set_listing_lag(&self, lag: Duration) {
+    pub(crate) fn set_listing_lag(&self, lag: Duration) {
         self.script.lock().unwrap().listing_lag = lag;
     }
 
     /// From now on it restarts machines.
-    pub(in crate::controllers) fn offer_restarts(&self) {
+    pub(crate) fn offer_restarts(&self) {
         self.script.lock().unwrap().restarts = true;
     }
 
     /// From now on each machine runs and is at that address.
-    pub(in crate::controllers) fn tell_address(&self, ip: &str) {
+    pub(crate) fn tell_address(&self, ip: &str) {
         self.script.lock().unwrap().address = Some(ip.to_owned());
     }
 
     /// The calls since the last time.
-    pub(in crate::controllers) fn take_calls(&self) -> Vec<Call> {
+    pub(crate) fn take_calls(&self) -> Vec<Call> {
         std::mem::take(&mut self.script.lock().unwrap().calls)
     }
 }
 
-pub(in crate::controllers) fn machine(id: &str, state: MachineState) -> Machine {
+pub(crate) fn machine(id: &str, state: MachineState) -> Machine {
     serde_json::from_value(serde_json::json!({ "id": id, "state": state })).unwrap()
 }
 

@@ -1,9 +1,9 @@
 //! A fleet on a fake clock that tests drive by proposals.
 
-pub(in crate::controllers) mod cloud;
+pub(crate) mod cloud;
 mod day_test;
-pub(in crate::controllers) mod scheduler;
-pub(in crate::controllers) mod workloads;
+pub(crate) mod scheduler;
+pub(crate) mod workloads;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -17,41 +17,38 @@ use navarch_proto::{
         RecordVerdict, RegisterNode, RejectionCode, RequestInstance, Settings, proposal::Kind,
     },
 };
-
-pub(in crate::controllers) use crate::controllers::testing::cloud::{
-    Call, OrderAnswer, ScriptedCloud, machine,
-};
-use crate::controllers::{
-    Notifiers, Providers, notify::drainer::Drainer, notify::keyed_calls::BusyKeys,
-    testing::workloads::ScriptedWorkloads,
-};
-use crate::{
+use navarch_provider::Provider;
+use navarch_scaling::metrics_source::{Heartbeats, Pushed, Sources};
+use navarch_store::{
+    Author, FleetStore,
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
-    metrics_source::{Heartbeats, Pushed, Sources},
-    provider::Provider,
-    store::{
-        Author, FleetStore,
-        testing::{TestGroup, propose},
-    },
+    testing::{TestGroup, propose},
+};
+
+pub(crate) use crate::testing::cloud::{Call, OrderAnswer, ScriptedCloud, machine};
+use crate::{
+    Notifiers, Providers,
+    notify::{drainer::Drainer, keyed_calls::BusyKeys},
+    testing::workloads::ScriptedWorkloads,
 };
 
 /// A leader's world: one pool or more, a cloud, and whatever a test proposes.
-pub(in crate::controllers) struct TestFleet {
-    pub(in crate::controllers) group: TestGroup,
-    pub(in crate::controllers) liveness: Arc<Liveness>,
+pub(crate) struct TestFleet {
+    pub(crate) group: TestGroup,
+    pub(crate) liveness: Arc<Liveness>,
     /// What is pushed, and the heartbeats.
-    pub(in crate::controllers) metrics: Arc<Sources>,
-    pub(in crate::controllers) clouds: BTreeMap<String, Arc<ScriptedCloud>>,
-    pub(in crate::controllers) providers: Arc<Providers>,
-    pub(in crate::controllers) workloads: Arc<ScriptedWorkloads>,
-    pub(in crate::controllers) notifiers: Arc<Notifiers>,
-    pub(in crate::controllers) store: FleetStore,
-    pub(in crate::controllers) session: u64,
+    pub(crate) metrics: Arc<Sources>,
+    pub(crate) clouds: BTreeMap<String, Arc<ScriptedCloud>>,
+    pub(crate) providers: Arc<Providers>,
+    pub(crate) workloads: Arc<ScriptedWorkloads>,
+    pub(crate) notifiers: Arc<Notifiers>,
+    pub(crate) store: FleetStore,
+    pub(crate) session: u64,
 }
 
 /// A pool of `cloud`, with replacement.
-pub(in crate::controllers) fn pool(name: &str, min_nodes: u32, max_nodes: u32) -> PoolSpec {
+pub(crate) fn pool(name: &str, min_nodes: u32, max_nodes: u32) -> PoolSpec {
     PoolSpec {
         name: name.to_owned(),
         providers: vec![pool_provider("cloud")],
@@ -66,17 +63,17 @@ pub(in crate::controllers) fn pool(name: &str, min_nodes: u32, max_nodes: u32) -
     }
 }
 
-pub(in crate::controllers) fn pool_provider(name: &str) -> PoolProvider {
+pub(crate) fn pool_provider(name: &str) -> PoolProvider {
     PoolProvider { name: name.to_owned(), weight: 1, ..PoolProvider::default() }
 }
 
 /// Beats every 10 s, lost after 30 s.
-pub(in crate::controllers) fn settings() -> Settings {
+pub(crate) fn settings() -> Settings {
     Settings { heartbeat_interval_ms: 10_000, heartbeat_timeout_ms: 30_000, ..Settings::default() }
 }
 
 /// Those pools, and the providers `cloud` and `other`.
-pub(in crate::controllers) fn spec(pools: Vec<PoolSpec>) -> FleetSpec {
+pub(crate) fn spec(pools: Vec<PoolSpec>) -> FleetSpec {
     let provider = |name: &str| ProviderSpec {
         name: name.to_owned(),
         r#type: "fake".to_owned(),
@@ -91,11 +88,11 @@ pub(in crate::controllers) fn spec(pools: Vec<PoolSpec>) -> FleetSpec {
 }
 
 impl TestFleet {
-    pub(in crate::controllers) fn new(pools: Vec<PoolSpec>) -> Self {
+    pub(crate) fn new(pools: Vec<PoolSpec>) -> Self {
         Self::with_spec(spec(pools))
     }
 
-    pub(in crate::controllers) fn with_spec(spec: FleetSpec) -> Self {
+    pub(crate) fn with_spec(spec: FleetSpec) -> Self {
         let group = TestGroup::new();
         let (store, session) = group.leading(1);
         let liveness = Arc::<Liveness>::default();
@@ -134,60 +131,60 @@ impl TestFleet {
     }
 
     /// Raises the feature level, one step at a time, until it is at least `level`.
-    pub(in crate::controllers) fn raise_level_to(&self, level: u32) {
+    pub(crate) fn raise_level_to(&self, level: u32) {
         for level in self.store.view().fleet.level() + 1..=level {
             self.accept(Kind::SetLevel(navarch_proto::fleet::SetLevel { level }));
         }
     }
 
     /// A change of leader; the replica that led is the one that leads again.
-    pub(in crate::controllers) fn new_session(&mut self) {
+    pub(crate) fn new_session(&mut self) {
         (self.store, self.session) = self.group.leading(1);
         self.liveness.open_session(self.store.log_time_ms());
     }
 
-    pub(in crate::controllers) fn drainer(&self) -> Drainer {
+    pub(crate) fn drainer(&self) -> Drainer {
         Drainer::new(Arc::clone(&self.notifiers), BusyKeys::default())
     }
 
-    pub(in crate::controllers) fn cloud(&self) -> &ScriptedCloud {
+    pub(crate) fn cloud(&self) -> &ScriptedCloud {
         &self.clouds["cloud"]
     }
 
-    pub(in crate::controllers) fn fleet(&self) -> Arc<FleetState> {
+    pub(crate) fn fleet(&self) -> Arc<FleetState> {
         self.store.view().fleet
     }
 
-    pub(in crate::controllers) fn now_ms(&self) -> u64 {
+    pub(crate) fn now_ms(&self) -> u64 {
         self.store.log_time_ms()
     }
 
-    pub(in crate::controllers) fn leader(&self, controller: &'static str) -> LeaderSession {
+    pub(crate) fn leader(&self, controller: &'static str) -> LeaderSession {
         LeaderSession::new(self.session, self.store.clone(), Duration::from_millis(300))
             .of(controller)
     }
 
     /// One pass of a controller. The clock stands still, so it must not wait.
-    pub(in crate::controllers) fn reconcile(&self, controller: &mut dyn Controller) -> Report {
+    pub(crate) fn reconcile(&self, controller: &mut dyn Controller) -> Report {
         let leader = self.leader(controller.name());
         controller.reconcile(&leader).now_or_never().expect("the pass waits")
     }
 
-    pub(in crate::controllers) async fn advance(&self, seconds: u64) {
+    pub(crate) async fn advance(&self, seconds: u64) {
         self.group.advance(seconds).await;
     }
 
-    pub(in crate::controllers) fn accept(&self, kind: Kind) -> Accepted {
+    pub(crate) fn accept(&self, kind: Kind) -> Accepted {
         propose(&self.store, kind, &Author::caller("operator")).unwrap().accepted
     }
 
-    pub(in crate::controllers) fn reject(&self, kind: Kind) -> RejectionCode {
+    pub(crate) fn reject(&self, kind: Kind) -> RejectionCode {
         let refused = propose(&self.store, kind, &Author::caller("operator")).unwrap_err();
         refused.rejection_code().unwrap()
     }
 
     /// An order that the provider has not answered.
-    pub(in crate::controllers) fn order(&self, id: &str, pool: &str) {
+    pub(crate) fn order(&self, id: &str, pool: &str) {
         self.order_in_place_of(id, pool, "");
     }
 
@@ -205,7 +202,7 @@ impl TestFleet {
     }
 
     /// A machine that has not registered; its reference is `m-` and the id.
-    pub(in crate::controllers) fn bought(&self, id: &str, pool: &str) {
+    pub(crate) fn bought(&self, id: &str, pool: &str) {
         self.order(id, pool);
         self.answer(id);
     }
@@ -220,19 +217,19 @@ impl TestFleet {
     }
 
     /// A machine whose node `m-<id>` has registered.
-    pub(in crate::controllers) fn running(&self, id: &str, pool: &str) {
+    pub(crate) fn running(&self, id: &str, pool: &str) {
         self.bought(id, pool);
         self.register(&format!("m-{id}"), "z1", None);
     }
 
     /// The same, bought for the machine of instance `replaces`, which goes on.
-    pub(in crate::controllers) fn running_in_place_of(&self, id: &str, pool: &str, replaces: &str) {
+    pub(crate) fn running_in_place_of(&self, id: &str, pool: &str, replaces: &str) {
         self.order_in_place_of(id, pool, replaces);
         self.answer(id);
         self.register(&format!("m-{id}"), "z1", None);
     }
 
-    pub(in crate::controllers) fn register(&self, node_id: &str, zone: &str, pool: Option<&str>) {
+    pub(crate) fn register(&self, node_id: &str, zone: &str, pool: Option<&str>) {
         let labels = pool.map(|pool| ("pool".to_owned(), pool.to_owned())).into_iter().collect();
         let request = RegisterNodeRequest {
             node_id: node_id.to_owned(),
@@ -246,19 +243,14 @@ impl TestFleet {
     }
 
     /// A heartbeat now, with that GPU utilisation.
-    pub(in crate::controllers) fn beat(&self, node_id: &str, utilization: f64) {
+    pub(crate) fn beat(&self, node_id: &str, utilization: f64) {
         let gpu = GpuMetrics { utilization_percent: utilization, ..GpuMetrics::default() };
         let metrics = NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() };
         self.liveness.beat(self.number(node_id), self.now_ms(), Some(&metrics), 10_000);
     }
 
     /// A health report: the worst of its checks, and of the policy over its events.
-    pub(in crate::controllers) fn report(
-        &self,
-        node_id: &str,
-        checks: HealthStatus,
-        events: HealthStatus,
-    ) {
+    pub(crate) fn report(&self, node_id: &str, checks: HealthStatus, events: HealthStatus) {
         let fleet = self.fleet();
         self.accept(Kind::RecordVerdict(RecordVerdict {
             node_id: node_id.to_owned(),
@@ -271,27 +263,27 @@ impl TestFleet {
         }));
     }
 
-    pub(in crate::controllers) fn node(&self, id: &str) -> Arc<Node> {
+    pub(crate) fn node(&self, id: &str) -> Arc<Node> {
         Arc::clone(self.fleet().node(id).unwrap())
     }
 
-    pub(in crate::controllers) fn number(&self, node_id: &str) -> NodeNumber {
+    pub(crate) fn number(&self, node_id: &str) -> NodeNumber {
         self.node(node_id).number
     }
 
-    pub(in crate::controllers) fn instance(&self, id: &str) -> Arc<Instance> {
+    pub(crate) fn instance(&self, id: &str) -> Arc<Instance> {
         Arc::clone(self.fleet().instance(id).unwrap())
     }
 
     /// Ids and states of a pool's instances, by id.
-    pub(in crate::controllers) fn states(&self, pool: &str) -> Vec<(String, String)> {
+    pub(crate) fn states(&self, pool: &str) -> Vec<(String, String)> {
         let fleet = self.fleet();
         let all = fleet.instances_in_pool(pool);
         all.map(|one| (one.id.to_string(), one.state.to_string())).collect()
     }
 
     /// The kinds of the events whose kind begins with `prefix`, oldest first.
-    pub(in crate::controllers) fn events(&self, prefix: &str) -> Vec<String> {
+    pub(crate) fn events(&self, prefix: &str) -> Vec<String> {
         let fleet = self.fleet();
         let all = fleet.events_since(0, usize::MAX).map(|event| event.kind.clone());
         all.filter(|kind| kind.starts_with(prefix)).collect()
@@ -299,7 +291,7 @@ impl TestFleet {
 }
 
 /// What steps do and to whom, in a form that tables can hold: `drain m-i1`, `terminate i1`.
-pub(in crate::controllers) fn words(steps: &[Kind]) -> Vec<String> {
+pub(crate) fn words(steps: &[Kind]) -> Vec<String> {
     steps.iter().map(word).collect()
 }
 

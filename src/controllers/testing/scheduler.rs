@@ -3,15 +3,15 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
+use navarch_notify::Channels;
 use navarch_scheduler::{
     Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
 };
 
-use crate::controllers::Notifiers;
-use crate::notify::Channels;
+use crate::Notifiers;
 
 #[derive(Default)]
-pub(in crate::controllers) struct ScriptedScheduler {
+pub(crate) struct ScriptedScheduler {
     script: Mutex<Script>,
 }
 
@@ -24,14 +24,14 @@ struct Script {
 
 impl ScriptedScheduler {
     /// Leads to this scheduler, whatever the configuration names.
-    pub(in crate::controllers) fn notifiers(self: &Arc<Self>) -> Notifiers {
+    pub(crate) fn notifiers(self: &Arc<Self>) -> Notifiers {
         let own = Arc::clone(self);
         Notifiers::built_by(Box::new(|_| Ok(Channels::noop())))
             .with_schedulers(Box::new(move |_| Ok(Arc::clone(&own) as _)))
     }
 
     /// A machine joins, which has that id.
-    pub(in crate::controllers) fn join(&self, name: &str, machine_id: &str) {
+    pub(crate) fn join(&self, name: &str, machine_id: &str) {
         self.script().said.nodes.push(SchedulerNode {
             name: name.to_owned(),
             machine_ids: vec![machine_id.to_owned()],
@@ -44,35 +44,31 @@ impl ScriptedScheduler {
     }
 
     /// Changes what it says of a node.
-    pub(in crate::controllers) fn change(
-        &self,
-        name: &str,
-        change: impl FnOnce(&mut SchedulerNode),
-    ) {
+    pub(crate) fn change(&self, name: &str, change: impl FnOnce(&mut SchedulerNode)) {
         let mut script = self.script();
         let node = script.said.nodes.iter_mut().find(|node| node.name == name);
         change(node.expect("a node of that name"));
     }
 
     /// Jobs run on a node from now on, and no others.
-    pub(in crate::controllers) fn run(&self, name: &str, jobs: &[&str]) {
+    pub(crate) fn run(&self, name: &str, jobs: &[&str]) {
         let work = |id: &&str| Work { id: (*id).to_owned(), ..Work::default() };
         self.change(name, |node| node.work = jobs.iter().map(work).collect());
     }
 
     /// So many jobs wait for a machine each.
-    pub(in crate::controllers) fn wait(&self, count: u32) {
+    pub(crate) fn wait(&self, count: u32) {
         let partition = "a".to_owned();
         let work = WaitingWork { partition, count, nodes: 1, ..WaitingWork::default() };
         self.script().said.waiting = vec![work];
     }
 
-    pub(in crate::controllers) fn silence(&self, is_silent: bool) {
+    pub(crate) fn silence(&self, is_silent: bool) {
         self.script().is_silent = is_silent;
     }
 
     /// The calls since the last time, without the looks.
-    pub(in crate::controllers) fn take_calls(&self) -> Vec<String> {
+    pub(crate) fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut self.script().calls)
     }
 

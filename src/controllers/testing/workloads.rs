@@ -8,14 +8,14 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_host::Clock;
-
-use crate::controllers::Notifiers;
-use crate::notify::{
+use navarch_notify::{
     Channels, DrainStatus, HealthTransition, NodeHealthObserver, Notice, Notifier, NotifyError,
 };
 
+use crate::Notifiers;
+
 /// Takes notice of everything and is never done, where a test says nothing else.
-pub(in crate::controllers) struct ScriptedWorkloads {
+pub(crate) struct ScriptedWorkloads {
     clock: Clock,
     script: Mutex<Script>,
 }
@@ -29,31 +29,31 @@ struct Script {
 }
 
 /// How a notice is answered.
-pub(in crate::controllers) enum Answer {
+pub(crate) enum Answer {
     Now(Result<(), NotifyError>),
     /// After this long, with success.
     Late(Duration),
 }
 
-pub(in crate::controllers) fn failed() -> Answer {
+pub(crate) fn failed() -> Answer {
     Answer::Now(Err(NotifyError::Failed("503 Service Unavailable: later".to_owned())))
 }
 
-pub(in crate::controllers) fn refused() -> Answer {
+pub(crate) fn refused() -> Answer {
     Answer::Now(Err(NotifyError::Refused("403 Forbidden: job 7 must not move".to_owned())))
 }
 
-pub(in crate::controllers) fn status(drained: bool) -> Result<DrainStatus, NotifyError> {
+pub(crate) fn status(drained: bool) -> Result<DrainStatus, NotifyError> {
     Ok(DrainStatus { drained, message: "as it says".to_owned() })
 }
 
 impl ScriptedWorkloads {
-    pub(in crate::controllers) fn new(clock: Clock) -> Self {
+    pub(crate) fn new(clock: Clock) -> Self {
         Self { clock, script: Mutex::default() }
     }
 
     /// Leads to this workload system; nodes' health is told where the configuration has a `health_url`.
-    pub(in crate::controllers) fn notifiers(self: &Arc<Self>) -> Notifiers {
+    pub(crate) fn notifiers(self: &Arc<Self>) -> Notifiers {
         let own = Arc::clone(self);
         Notifiers::built_by(Box::new(move |spec| {
             let health = (!spec.health_url.is_empty()).then(|| Arc::clone(&own) as _);
@@ -62,12 +62,12 @@ impl ScriptedWorkloads {
     }
 
     /// Answers to the next notices, in the order in which they come.
-    pub(in crate::controllers) fn answer(&self, answers: impl IntoIterator<Item = Answer>) {
+    pub(crate) fn answer(&self, answers: impl IntoIterator<Item = Answer>) {
         self.script.lock().unwrap().answers.extend(answers);
     }
 
     /// Answers to the next questions after a drain.
-    pub(in crate::controllers) fn answer_statuses(
+    pub(crate) fn answer_statuses(
         &self,
         answers: impl IntoIterator<Item = Result<DrainStatus, NotifyError>>,
     ) {
@@ -75,7 +75,7 @@ impl ScriptedWorkloads {
     }
 
     /// The calls since the last time.
-    pub(in crate::controllers) fn take_calls(&self) -> Vec<String> {
+    pub(crate) fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut self.script.lock().unwrap().calls)
     }
 

@@ -4,9 +4,8 @@ use std::{
     time::Duration,
 };
 
+use navarch_provider::timestamp::{self, millis};
 use serde::{Deserialize, Serialize};
-
-use crate::provider::timestamp::{self, millis};
 
 /// Nodes whose beats are kept; the oldest go first. More than the largest fleet that was tried.
 const NODE_LIMIT: usize = 200_000;

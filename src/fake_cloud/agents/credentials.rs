@@ -3,18 +3,17 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use navarch_client::Client;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 
-use crate::client::Client;
-
 /// Tokens that machines found in what they ran at their first boot, by machine.
 #[derive(Clone, Default)]
-pub(in crate::fake_cloud) struct Credentials(Arc<Mutex<HashMap<String, SecretString>>>);
+pub(crate) struct Credentials(Arc<Mutex<HashMap<String, SecretString>>>);
 
 impl Credentials {
     /// A machine boots with `user_data`: its agent has the token that it finds there, as the one on a real machine.
-    pub(in crate::fake_cloud) fn learn(&self, id: &str, user_data: &str) {
+    pub(crate) fn learn(&self, id: &str, user_data: &str) {
         const VARIABLE: &str = "NAVARCH_AGENT_TOKEN=";
         let Some((_, rest)) = user_data.split_once(VARIABLE) else { return };
         // In JSON within YAML its quotation marks are escaped.

@@ -1,19 +1,17 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, stream::FuturesUnordered};
+use navarch_client::{Balance, Client, ClientError, ClientOptions};
 use navarch_host::{Clock, Spawner};
+use navarch_provider::{
+    Machine,
+    fake::{AgentBooter, AgentHandle},
+};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     credentials::Credentials, life::live, options::AgentOptions, receipts::Receipts, shared::Shared,
-};
-use crate::{
-    client::{Balance, Client, ClientError, ClientOptions},
-    provider::{
-        Machine,
-        fake::{AgentBooter, AgentHandle},
-    },
 };
 
 /// Calls in flight at once for all agents together, waiting for commands not counted.
@@ -69,7 +67,7 @@ impl SimulatedAgents {
     }
 
     /// Where machines put the tokens that they boot with.
-    pub(in crate::fake_cloud) fn credentials(&self) -> Credentials {
+    pub(crate) fn credentials(&self) -> Credentials {
         self.credentials.clone()
     }
 }

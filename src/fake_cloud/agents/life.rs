@@ -1,13 +1,11 @@
 use std::time::Duration;
 
+use navarch_client::{Answer, CallError, CallOptions, Rpc, rpc};
 use navarch_proto::api;
+use navarch_provider::{Machine, labels};
 use tonic::Code;
 
 use super::{obedience::Obedience, readings, shared::Shared};
-use crate::{
-    client::{Answer, CallError, CallOptions, Rpc, rpc},
-    provider::{Machine, labels},
-};
 
 /// Limit of a call that should be answered at once.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);

@@ -35,5 +35,6 @@ pub use loads::Loads;
 pub use node_faults::{Ailment, Ailments};
 pub use node_faults::{NodeFault, NodeFaults};
 pub use options::AgentOptions;
-pub(crate) use readings::health_report;
+#[doc(hidden)]
+pub use readings::health_report;
 pub use receipts::{Receipt, Receipts};

@@ -1,8 +1,8 @@
 use navarch_fleet::REPAIR_LABEL;
 use navarch_proto::api;
+use navarch_provider::{Machine, labels};
 
 use super::node_faults::NodeFault;
-use crate::provider::{Machine, labels};
 
 /// Memory of a simulated GPU: 80 GiB.
 const GPU_MEMORY: i64 = 80 << 30;
@@ -90,7 +90,7 @@ fn sway(step: u64) -> f64 {
 }
 
 /// A report of the checks that were asked for, in which all is well but the ailment.
-pub(crate) fn health_report(
+pub fn health_report(
     node_id: &str,
     checks: &[String],
     ailment: &NodeFault,

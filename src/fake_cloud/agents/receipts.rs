@@ -3,9 +3,8 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use navarch_provider::timestamp;
 use serde::Serialize;
-
-use crate::provider::timestamp;
 
 /// Receipts kept; the oldest go first.
 const RECEIPT_LIMIT: usize = 100_000;

@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
+use navarch_client::Client;
 use navarch_host::Clock;
 use tokio::sync::Semaphore;
 
 use super::{credentials::Credentials, options::AgentOptions, receipts::Receipts};
-use crate::client::Client;
 
 /// What all agents share.
 #[derive(Clone)]

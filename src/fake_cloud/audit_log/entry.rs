@@ -1,8 +1,7 @@
 use std::collections::BTreeMap;
 
+use navarch_provider::timestamp;
 use serde::{Deserialize, Serialize};
-
-use crate::provider::timestamp;
 
 /// One request, or one effect that came later than its request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::{
 };
 
 use super::line::Line;
-use crate::fake_cloud::FakeCloudError;
+use crate::FakeCloudError;
 
 /// An open ledger, locked against a second fake cloud.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
+use navarch_provider::Machine;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::entry::AuditLogEntry;
-use crate::provider::Machine;
 
 /// A line of the file: an entry, and what it takes to do its effect again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use navarch_host::Spawner;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{file::AuditLogFile, line::Line};
-use crate::fake_cloud::FakeCloudError;
+use crate::FakeCloudError;
 
 /// Lines that wait for the storage thread; one more waits for its turn to enter.
 const QUEUE_LIMIT: usize = 1_024;

@@ -11,17 +11,15 @@ use axum::{
     routing::post,
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use navarch_provider::{
+    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, labels, signed_by,
+};
 
 use super::{
     limits::Limits,
     native::{self, Refused},
 };
-use crate::{
-    fake_cloud::{http::Service, inner::Asked},
-    provider::{
-        InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, labels, signed_by,
-    },
-};
+use crate::{http::Service, inner::Asked};
 
 /// Parameters by name.
 type Parameters = BTreeMap<String, String>;

@@ -13,17 +13,14 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::{get, post},
 };
+use navarch_provider::{
+    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, label_value, labels,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::native::{self, Refused};
-use crate::{
-    fake_cloud::{http::Service, inner::Asked},
-    provider::{
-        InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, label_value,
-        labels,
-    },
-};
+use crate::{http::Service, inner::Asked};
 
 /// What follows the question mark of a request.
 type Parameters = BTreeMap<String, String>;

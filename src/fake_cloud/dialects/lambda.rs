@@ -10,14 +10,14 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::{get, post},
 };
+use navarch_provider::{
+    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, labels,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::native::{self, Refused};
-use crate::{
-    fake_cloud::{http::Service, inner::Asked},
-    provider::{InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, labels},
-};
+use crate::{http::Service, inner::Asked};
 
 pub(super) fn routes() -> Router<Service> {
     Router::new()

@@ -14,9 +14,9 @@ mod limits;
 mod native;
 
 use axum::Router;
+use navarch_provider::fake::MachineIds;
 
 use super::http::Service;
-use crate::provider::fake::MachineIds;
 
 /// Which cloud a fake cloud speaks like.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]

@@ -4,19 +4,17 @@ use axum::{
     http::{HeaderMap, StatusCode, header},
     response::{IntoResponse as _, Response},
 };
+use navarch_provider::{
+    InstanceType, Machine, OrderSpec,
+    catalogue::{ProviderKind, provider_type},
+};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, de::DeserializeOwned};
 use subtle::ConstantTimeEq as _;
 
 use crate::{
-    fake_cloud::{
-        http::{DropConnection, Service, instances},
-        inner::Asked,
-    },
-    provider::{
-        InstanceType, Machine, OrderSpec,
-        catalogue::{ProviderKind, provider_type},
-    },
+    http::{DropConnection, Service, instances},
+    inner::Asked,
 };
 
 /// Bytes of an answer of this program's own.
@@ -178,5 +176,5 @@ pub(super) fn is_admitted(service: &Service, headers: &HeaderMap) -> bool {
 /// How long ago a machine was made, in the words of its creation time.
 pub(super) fn created_at(machine: &Machine) -> String {
     let at = machine.created_at_ms.unwrap_or_default();
-    crate::provider::timestamp::format_ms(at)
+    navarch_provider::timestamp::format_ms(at)
 }

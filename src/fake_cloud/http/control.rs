@@ -5,14 +5,12 @@ use axum::{
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
+use navarch_provider::fake::CloudFault;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::{reply, router::Service};
-use crate::{
-    fake_cloud::{cloud_state::Kill, faults::FaultPlan, inner::Asked},
-    provider::fake::CloudFault,
-};
+use crate::{cloud_state::Kill, faults::FaultPlan, inner::Asked};
 
 /// `PUT /v1/faults`.
 pub(super) async fn set_faults(

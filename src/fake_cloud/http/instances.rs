@@ -10,19 +10,17 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use navarch_provider::{
+    Machine, MachineState,
+    fake::{Filter, Terminated},
+};
 use serde_json::{Value, json};
 
 use super::{reply, router::Service, visit::Visit};
 use crate::{
-    fake_cloud::{
-        cloud_state::CloudState,
-        faults::{FaultKind, Operation, STALE_LIMIT},
-        inner::Asked,
-    },
-    provider::{
-        Machine, MachineState,
-        fake::{Filter, Terminated},
-    },
+    cloud_state::CloudState,
+    faults::{FaultKind, Operation, STALE_LIMIT},
+    inner::Asked,
 };
 
 /// Machines in a page unless `page_size` says otherwise, and at most.
@@ -30,7 +28,7 @@ const PAGE_DEFAULT: usize = 100;
 const PAGE_LIMIT: usize = 1_000;
 
 /// `POST /v1/instances`.
-pub(in crate::fake_cloud) async fn order(
+pub(crate) async fn order(
     State(service): State<Service>,
     asked: Asked,
     body: Result<Bytes, BytesRejection>,
@@ -66,7 +64,7 @@ pub(in crate::fake_cloud) async fn order(
 }
 
 /// `GET /v1/instances`.
-pub(in crate::fake_cloud) async fn list(
+pub(crate) async fn list(
     State(service): State<Service>,
     asked: Asked,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
@@ -133,7 +131,7 @@ fn filter(query: Vec<(String, String)>) -> Result<Filter, String> {
 }
 
 /// `GET /v1/instances/{id}`.
-pub(in crate::fake_cloud) async fn get(
+pub(crate) async fn get(
     State(service): State<Service>,
     mut asked: Asked,
     Path(id): Path<String>,
@@ -152,7 +150,7 @@ pub(in crate::fake_cloud) async fn get(
 }
 
 /// `DELETE /v1/instances/{id}`.
-pub(in crate::fake_cloud) async fn terminate(
+pub(crate) async fn terminate(
     State(service): State<Service>,
     mut asked: Asked,
     Path(id): Path<String>,
@@ -176,7 +174,7 @@ pub(in crate::fake_cloud) async fn terminate(
 }
 
 /// `GET /v1/instance-types`.
-pub(in crate::fake_cloud) async fn types(State(service): State<Service>, asked: Asked) -> Response {
+pub(crate) async fn types(State(service): State<Service>, asked: Asked) -> Response {
     let visit = match Visit::begin(service, asked, Operation::Types).await {
         Ok(visit) => visit,
         Err(response) => return response,

@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use super::{reply, router::Service};
-use crate::fake_cloud::audit_log::{AuditLogEntry, Line};
+use crate::audit_log::{AuditLogEntry, Line};
 
 /// Bytes sent at once.
 const CHUNK: usize = 64 * 1024;

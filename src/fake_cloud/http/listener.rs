@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
 use super::{reply::DropConnection, visit::Peer};
-use crate::fake_cloud::FakeCloudError;
+use crate::FakeCloudError;
 
 /// Connections at once; further ones wait to be accepted.
 const CONNECTION_LIMIT: usize = 4_096;
@@ -31,7 +31,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listening socket.
 #[derive(Debug)]
-pub(in crate::fake_cloud) struct Listener {
+pub(crate) struct Listener {
     socket: TcpListener,
     address: SocketAddr,
 }
@@ -43,7 +43,7 @@ struct Dropped;
 
 impl Listener {
     /// Listens at `address`.
-    pub(in crate::fake_cloud) async fn bind(address: &str) -> Result<Self, FakeCloudError> {
+    pub(crate) async fn bind(address: &str) -> Result<Self, FakeCloudError> {
         let bound = async {
             let socket = TcpListener::bind(address).await?;
             let address = socket.local_addr()?;
@@ -56,12 +56,12 @@ impl Listener {
     }
 
     /// Where it listens.
-    pub(in crate::fake_cloud) fn address(&self) -> SocketAddr {
+    pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Serves `router` until `stop`, then lets requests end for a while.
-    pub(in crate::fake_cloud) async fn serve(
+    pub(crate) async fn serve(
         self,
         router: Router,
         clock: Clock,

@@ -5,13 +5,14 @@ use axum::{
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
+use navarch_provider::fake::Refusal;
 use serde_json::json;
 
-use crate::{fake_cloud::audit_log::AuditLogClosed, provider::fake::Refusal};
+use crate::audit_log::AuditLogClosed;
 
 /// Marks an answer that must not be sent: the connection is closed instead.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::fake_cloud) struct DropConnection;
+pub(crate) struct DropConnection;
 
 /// The protocol's error body.
 pub(super) fn error(status: StatusCode, code: &str, message: impl Into<String>) -> Response {

@@ -12,7 +12,7 @@ use secrecy::{ExposeSecret, SecretString};
 use subtle::ConstantTimeEq;
 
 use super::{control, instances, ledger_stream, reply};
-use crate::fake_cloud::{
+use crate::{
     agents::{Beats, Receipts},
     cloud_state::CloudState,
     dialects::Dialect,
@@ -23,16 +23,16 @@ const BODY_LIMIT: usize = 256 * 1024;
 
 /// What every handler has at hand.
 #[derive(Clone)]
-pub(in crate::fake_cloud) struct Service {
-    pub(in crate::fake_cloud) estate: Arc<CloudState>,
-    pub(in crate::fake_cloud) receipts: Arc<Receipts>,
-    pub(in crate::fake_cloud) beats: Arc<Beats>,
-    pub(in crate::fake_cloud) token: Option<SecretString>,
-    pub(in crate::fake_cloud) dialect: Dialect,
+pub(crate) struct Service {
+    pub(crate) estate: Arc<CloudState>,
+    pub(crate) receipts: Arc<Receipts>,
+    pub(crate) beats: Arc<Beats>,
+    pub(crate) token: Option<SecretString>,
+    pub(crate) dialect: Dialect,
 }
 
 /// All paths of the fake cloud.
-pub(in crate::fake_cloud) fn router(service: Service) -> Router {
+pub(crate) fn router(service: Service) -> Router {
     let own = Router::new()
         .route("/v1/instances", get(instances::list).post(instances::order))
         .route("/v1/instances/{id}", get(instances::get).delete(instances::terminate))

@@ -5,17 +5,15 @@ use axum::{
     http::{HeaderMap, StatusCode, header, request::Parts},
     response::{IntoResponse, Response},
 };
+use navarch_provider::fake::CloudFault;
 
 use super::{
     reply::{self, DropConnection},
     router::Service,
 };
 use crate::{
-    fake_cloud::{
-        faults::{FaultKind, Hit, Operation},
-        inner::Asked,
-    },
-    provider::fake::CloudFault,
+    faults::{FaultKind, Hit, Operation},
+    inner::Asked,
 };
 
 /// The address that a connection came from; every request of it carries it.

@@ -7,17 +7,13 @@
     reason = "a test reads files, and fails by panicking"
 )]
 
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use navarch_fleet::{EventKind, FleetState};
 
 /// The folder of each release that has such a file, and what is in the file.
 fn files(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
-    let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
+    let all = navarch_testing::workspace_path("tests/released");
     let folders = fs::read_dir(all).unwrap().map(|entry| entry.unwrap().path());
     let read = |folder: PathBuf| fs::read(folder.join(name)).ok().map(|bytes| (folder, bytes));
     let found: Vec<_> = folders.filter_map(read).collect();

@@ -1,7 +1,7 @@
+use navarch_outbound::Reply;
 use quick_xml::{Reader, events::Event};
 
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, is_rejection, quote, rate_limited},
 };

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use tokio::sync::Mutex;
 
 use super::signature::AccessKey;
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::{CloudApi, CloudOptions},

@@ -6,7 +6,7 @@ use reqwest::{Method, Url};
 use serde::de::DeserializeOwned;
 
 use super::{conclude::refused, credentials::Credentials, signature::Signed};
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::CloudApi,

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 
 use super::ec2::Parameters;
-use crate::provider::{OrderTerms, ProviderError, cloud::CloudOptions};
+use crate::{OrderTerms, ProviderError, cloud::CloudOptions};
 
 /// The image where the configuration names none: the newest with NVIDIA's driver, by a parameter that AWS keeps. Source: "Finding the
 /// ID of a DLAMI", guide of the Deep Learning AMIs.
@@ -147,7 +147,7 @@ impl Form {
     }
 
     /// The machine and its disks bear the labels.
-    fn tags(&mut self, order: &crate::provider::OrderSpec) {
+    fn tags(&mut self, order: &crate::OrderSpec) {
         for (place, resource) in [(1, "instance"), (2, "volume")] {
             self.put(&format!("TagSpecification.{place}.ResourceType"), resource);
             let name = [("Name", order.name.as_str())];
@@ -167,7 +167,7 @@ mod tests {
     use navarch_proto::fleet::ProviderSpec;
 
     use super::*;
-    use crate::provider::OrderSpec;
+    use crate::OrderSpec;
 
     fn options(keys: &[(&str, &str)]) -> LaunchOptions {
         let options = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));

@@ -22,4 +22,5 @@ mod tags;
 mod wire;
 
 pub(super) use provider::AwsProvider;
-pub(crate) use signature::signed_by;
+#[doc(hidden)]
+pub use signature::signed_by;

@@ -15,7 +15,7 @@ use super::{
     launch::LaunchOptions,
     wire::{Changed, Done, Reservation, Reservations, Types},
 };
-use crate::provider::{
+use crate::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, OrderTerms, Provider,
     ProviderError, Restart, Termination,
     cloud::{CloudOptions, LISTING_LAG, Unseen, is_older, merged},
@@ -40,7 +40,7 @@ const TYPES_PAGE: &str = "100";
 const PAGE_LIMIT: usize = 10_000;
 
 /// An account at AWS, in some regions.
-pub(in crate::provider) struct AwsProvider {
+pub(crate) struct AwsProvider {
     ec2: Ec2,
     clock: Clock,
     launch: LaunchOptions,
@@ -53,7 +53,7 @@ pub(in crate::provider) struct AwsProvider {
 }
 
 impl AwsProvider {
-    pub(in crate::provider) fn new(
+    pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
         (caller, clock): (&str, &Clock),

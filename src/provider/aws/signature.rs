@@ -86,7 +86,7 @@ impl Signed<'_> {
 }
 
 /// Whether a call was signed with `secret`, whatever the access key's id: for a cloud to try things on.
-pub(crate) fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool {
+pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool {
     let text =
         |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let authorization = text("authorization");

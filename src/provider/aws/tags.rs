@@ -4,7 +4,7 @@ use super::{
     ec2::{Ec2, Purpose},
     wire::{Done, Reservations},
 };
-use crate::provider::ProviderError;
+use crate::ProviderError;
 
 /// Tags a running instance. EC2 would tag a stopped one, too, but its pool would then replace it as lost.
 pub(super) async fn create(

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::provider::{InstanceType, Machine, MachineState, labels, timestamp};
+use crate::{InstanceType, Machine, MachineState, labels, timestamp};
 
 /// A list as EC2 writes it.
 #[derive(Deserialize)]

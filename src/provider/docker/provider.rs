@@ -2,6 +2,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use navarch_host::Clock;
+use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use serde::Deserialize;
@@ -9,8 +10,7 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 
 use super::wire::{Inspected, Listed, Usual, ca_archive, container};
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart, Termination,
     call_kind::{Kind, after_acceptance, quote},
     cloud::{CloudApi, CloudOptions, is_older},
@@ -27,7 +27,7 @@ const ORDER_AGE: Duration = Duration::from_secs(20 * 3_600);
 const GRACE: &str = "10";
 
 /// The Docker daemon of the leading replica's machine.
-pub(in crate::provider) struct DockerProvider {
+pub(crate) struct DockerProvider {
     api: CloudApi,
     usual: Usual,
     /// Of the daemon's API, like `v1.41`. New daemons refuse old ones.
@@ -47,10 +47,7 @@ struct Refusal {
 }
 
 impl DockerProvider {
-    pub(in crate::provider) fn new(
-        spec: &ProviderSpec,
-        caller: (&str, &Clock),
-    ) -> Result<Self, String> {
+    pub(crate) fn new(spec: &ProviderSpec, caller: (&str, &Clock)) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let image = options.text("image").to_owned();
         if image.is_empty() {

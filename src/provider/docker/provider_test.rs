@@ -10,7 +10,7 @@ use navarch_proto::fleet::ProviderSpec;
 use serde_json::json;
 
 use super::DockerProvider;
-use crate::provider::{
+use crate::{
     MachineState, Order, OrderSpec, Provider, ProviderError, Restart, Termination, labels,
 };
 

@@ -1,4 +1,4 @@
-use crate::provider::Machine;
+use crate::Machine;
 
 /// What became of an order that was carried out.
 #[derive(Clone, Debug, PartialEq)]

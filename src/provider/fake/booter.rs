@@ -1,6 +1,6 @@
 use tokio_util::sync::CancellationToken;
 
-use crate::provider::Machine;
+use crate::Machine;
 
 /// Starts what runs on a simulated machine. Called once a boot, when the machine has become `running`.
 pub trait AgentBooter: Send + Sync + 'static {

@@ -13,7 +13,7 @@ use super::{
     refusal::Refusal,
     rented::Rented,
 };
-use crate::provider::{InstanceType, Machine, MachineState, OrderSpec, labels};
+use crate::{InstanceType, Machine, MachineState, OrderSpec, labels};
 
 /// Longest idempotency key, in bytes.
 const KEY_LIMIT: usize = 256;
@@ -62,23 +62,27 @@ impl SimulatedCloud {
 
     /// The same, which calls its machines otherwise.
     #[must_use]
-    pub(crate) fn with_ids(self, ids: MachineIds) -> Self {
+    #[doc(hidden)]
+    pub fn with_ids(self, ids: MachineIds) -> Self {
         Self { ids, ..self }
     }
 
     /// A machine that has ended, also one that left no trace.
-    pub(crate) fn ended(&self, id: &str, at_ms: u64) -> Option<Machine> {
+    #[doc(hidden)]
+    pub fn ended(&self, id: &str, at_ms: u64) -> Option<Machine> {
         let machine = self.rented.get(id)?.shown(&self.options, at_ms);
         (machine.state == MachineState::Terminated).then_some(machine)
     }
 
     /// What the machine of that id runs at its first boot.
-    pub(crate) fn user_data(&self, id: &str) -> Option<&str> {
+    #[doc(hidden)]
+    pub fn user_data(&self, id: &str) -> Option<&str> {
         self.rented.get(id)?.body.get("user_data")?.as_str()
     }
 
     /// Gives a machine further labels. Whether there is such a machine.
-    pub(crate) fn add_labels(&mut self, id: &str, labels: BTreeMap<String, String>) -> bool {
+    #[doc(hidden)]
+    pub fn add_labels(&mut self, id: &str, labels: BTreeMap<String, String>) -> bool {
         let Some(rented) = self.rented.get_mut(id) else { return false };
         let before = rented.machine.clone();
         rented.machine.labels.extend(labels);
@@ -91,7 +95,8 @@ impl SimulatedCloud {
     }
 
     /// The ids of all machines that ever were, which are to be seen.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = &str> {
+    #[doc(hidden)]
+    pub fn ids(&self) -> impl Iterator<Item = &str> {
         self.rented.keys().map(String::as_str)
     }
 

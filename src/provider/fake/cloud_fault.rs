@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 
 /// What is wrong with a simulated cloud as a whole, until it ends. What goes wrong with single requests is in
-/// [`fake_cloud::faults`](crate::fake_cloud::faults).
+/// [`fake_cloud::faults`](navarch_fake_cloud::faults).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]

@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, collections::HashMap, time::Duration};
 use proptest::prelude::*;
 
 use super::*;
-use crate::provider::{Machine, MachineState, OrderSpec, labels};
+use crate::{Machine, MachineState, OrderSpec, labels};
 
 fn options() -> CloudOptions {
     CloudOptions {

@@ -7,7 +7,7 @@ use std::{
 use navarch_host::{Clock, Spawner, TaskHandle};
 
 use super::booter::{AgentBooter, AgentHandle};
-use crate::provider::Machine;
+use crate::Machine;
 
 /// Switches simulated machines on and off: an agent runs on each from the end of its boot delay until it is
 /// switched off or the host is dropped.

@@ -32,6 +32,7 @@ pub use cloud::SimulatedCloud;
 pub use cloud_fault::CloudFault;
 pub use host::MachineHost;
 pub use options::CloudOptions;
-pub(crate) use options::MachineIds;
+#[doc(hidden)]
+pub use options::MachineIds;
 pub use provider::FakeProvider;
 pub use refusal::Refusal;

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::provider::{InstanceType, catalogue};
+use crate::{InstanceType, catalogue};
 
 /// How a simulated cloud behaves.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub struct CloudOptions {
 
 /// What a simulated cloud calls its machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum MachineIds {
+pub enum MachineIds {
     /// `m-` and 16 digits.
     #[default]
     Own,

@@ -14,7 +14,7 @@ use super::{
     host::MachineHost,
     options::CloudOptions,
 };
-use crate::provider::{
+use crate::{
     HostFault, InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart,
     Termination,
 };
@@ -176,7 +176,7 @@ mod tests {
     use tokio_util::sync::CancellationToken;
 
     use super::*;
-    use crate::provider::{OrderSpec, fake::AgentHandle};
+    use crate::{OrderSpec, fake::AgentHandle};
 
     #[derive(Default)]
     struct Recorder(Mutex<Vec<(String, MachineState, CancellationToken)>>);

@@ -1,4 +1,4 @@
-use crate::provider::ProviderError;
+use crate::ProviderError;
 
 /// Why a simulated cloud does not carry an order out. None has an effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,7 +3,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::options::CloudOptions;
-use crate::provider::{Machine, MachineState, timestamp::millis};
+use crate::{Machine, MachineState, timestamp::millis};
 
 /// How long a listing goes on showing a terminated machine; reading it by id works for ever.
 const TERMINATED_SHOWN: Duration = Duration::from_secs(3_600);

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::Mutex;
 
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::{CloudApi, CloudOptions},

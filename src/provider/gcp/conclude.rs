@@ -1,8 +1,8 @@
+use navarch_outbound::Reply;
 use reqwest::StatusCode;
 use serde::Deserialize;
 
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, quote, rate_limited},
 };

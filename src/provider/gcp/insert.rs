@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::provider::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
+use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
 
 /// The image where the configuration names none: Ubuntu with NVIDIA's driver, which Google and Canonical keep for machines with
 /// accelerators.
@@ -164,7 +164,7 @@ pub(super) fn label_key(key: &str) -> String {
 }
 
 /// A label's value; of one that does not fit, its hash, by which it is found all the same.
-pub(crate) fn label_value(value: &str) -> String {
+pub fn label_value(value: &str) -> String {
     if value.len() <= LABEL_LIMIT && value.chars().all(is_allowed) {
         return value.to_owned();
     }

@@ -19,5 +19,6 @@ mod operation;
 mod provider;
 mod wire;
 
-pub(crate) use insert::label_value;
+#[doc(hidden)]
+pub use insert::label_value;
 pub(super) use provider::GcpProvider;

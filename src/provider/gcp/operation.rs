@@ -7,7 +7,7 @@ use super::{
     provider::GcpProvider,
     wire::Operation,
 };
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, after_acceptance},
 };

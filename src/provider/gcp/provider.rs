@@ -6,6 +6,7 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_host::Clock;
+use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use secrecy::ExposeSecret as _;
@@ -20,8 +21,7 @@ use super::{
     operation::Progress,
     wire::{Everywhere, Instance, Instances, MachineTypes, Operation, region},
 };
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     HostFault, InstanceType, Machine, MachineState, Order, OrderTerms, Provider, ProviderError,
     Restart, Termination,
     call_kind::{Kind, after_acceptance},
@@ -40,7 +40,7 @@ const PAGE: &str = "500";
 const PAGE_LIMIT: usize = 10_000;
 
 /// A project at Google Cloud.
-pub(in crate::provider) struct GcpProvider {
+pub(crate) struct GcpProvider {
     pub(super) api: CloudApi,
     access: Access,
     project: String,
@@ -53,7 +53,7 @@ pub(in crate::provider) struct GcpProvider {
 }
 
 impl GcpProvider {
-    pub(in crate::provider) fn new(
+    pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
         caller: (&str, &Clock),

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::insert::LABELS_ITEM;
-use crate::provider::{InstanceType, Machine, MachineState, labels, timestamp};
+use crate::{InstanceType, Machine, MachineState, labels, timestamp};
 
 /// A page of what is in all zones.
 #[derive(Deserialize)]

@@ -1,8 +1,8 @@
+use navarch_outbound::Reply;
 use reqwest::StatusCode;
 use serde::Deserialize;
 
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, is_rejection, quote, rate_limited},
 };
@@ -67,7 +67,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::provider::Conclusion;
+    use crate::Conclusion;
 
     fn reply(status: u16, code: &str) -> Reply {
         Reply {

@@ -1,14 +1,13 @@
 use std::{fs, path::PathBuf, time::Duration};
 
 use navarch_host::Clock;
+use navarch_outbound::Trust;
 use reqwest::{Client, Url};
 use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, pem::PemObject},
 };
 use secrecy::SecretString;
-
-use crate::outbound::{self, Trust};
 
 /// How long one question may take, connecting included, where [`HttpOptions::timeout`] says nothing else.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,7 +43,7 @@ impl HttpOptions {
     }
 
     /// The url, checked.
-    pub(in crate::provider) fn base(&self) -> Result<Url, HttpOptionsError> {
+    pub(crate) fn base(&self) -> Result<Url, HttpOptionsError> {
         let refuse = |reason: &str| HttpOptionsError::Url {
             url: self.url.clone(),
             reason: reason.to_owned(),
@@ -64,13 +63,13 @@ impl HttpOptions {
     }
 
     /// A client for `base`.
-    pub(in crate::provider) fn client(&self, base: &Url) -> Result<Client, HttpOptionsError> {
+    pub(crate) fn client(&self, base: &Url) -> Result<Client, HttpOptionsError> {
         let trust = match (&self.ca_file, base.scheme()) {
             (Some(path), "https") => Trust::Only(authorities(path)?),
             (None, "https") => Trust::System,
             _ => Trust::Plaintext,
         };
-        outbound::client(&self.caller, trust).map_err(HttpOptionsError::Client)
+        navarch_outbound::client(&self.caller, trust).map_err(HttpOptionsError::Client)
     }
 }
 

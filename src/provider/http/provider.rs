@@ -4,6 +4,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use navarch_outbound::{Reply, exchange};
 use reqwest::{
     Client, Method, RequestBuilder, StatusCode, Url,
     header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue},
@@ -13,8 +14,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::options::{HttpOptions, HttpOptionsError};
-use crate::outbound::{Reply, exchange};
-use crate::provider::{
+use crate::{
     HostFault, InstanceType, Machine, Order, Provider, ProviderError, Restart, Termination,
     call_kind::{Kind, quote},
 };

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::provider::{
+use crate::{
     Machine, MachineState, OrderSpec,
     catalogue::abstract_type,
     container::{CA_FILE, CA_FOLDER, ContainerBoot, STATE_FOLDER, gpu_count},

@@ -2,6 +2,7 @@ use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
 use navarch_host::Clock;
+use navarch_outbound::kubernetes::{Access, Token};
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use secrecy::ExposeSecret as _;
@@ -11,8 +12,7 @@ use super::{
     conclude::refused,
     pod::{Page, Pod, Usual, is_value},
 };
-use crate::outbound::kubernetes::{Access, Token};
-use crate::provider::{
+use crate::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination,
     call_kind::{Kind, after_acceptance},
     cloud::{CloudApi, CloudOptions},
@@ -29,7 +29,7 @@ const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_secs(2);
 
 /// A namespace of a cluster.
-pub(in crate::provider) struct KubernetesProvider {
+pub(crate) struct KubernetesProvider {
     api: CloudApi,
     token: Token,
     namespace: String,
@@ -38,7 +38,7 @@ pub(in crate::provider) struct KubernetesProvider {
 }
 
 impl KubernetesProvider {
-    pub(in crate::provider) fn new(
+    pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
         caller: (&str, &Clock),

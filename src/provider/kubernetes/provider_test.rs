@@ -21,7 +21,7 @@ use navarch_proto::fleet::ProviderSpec;
 use serde_json::{Value, json};
 
 use super::KubernetesProvider;
-use crate::provider::{
+use crate::{
     MachineState, Order, OrderSpec, Provider, ProviderError, Termination, container, labels,
 };
 
@@ -184,8 +184,7 @@ async fn pods_are_ordered_found_and_given_back() {
 
 /// By the schemas of Kubernetes itself, if `tests/peers/install.sh` has brought them.
 fn check_schema(cluster: &Cluster, folder: &Path) {
-    let program =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("target/peers/bin/kubernetes-validate");
+    let program = navarch_testing::workspace_path("target/peers/bin/kubernetes-validate");
     if !program.exists() {
         println!("SKIPPED: {} is not there", program.display());
         return;

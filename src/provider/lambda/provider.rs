@@ -6,6 +6,7 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_host::Clock;
+use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
 use secrecy::{ExposeSecret as _, SecretString};
@@ -16,8 +17,7 @@ use super::{
     conclude::refused,
     wire::{Answer, Instance, Launch, Launched, Offer},
 };
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError,
     Restart, Termination,
     call_kind::Kind,
@@ -33,7 +33,7 @@ const CALLS: CallRate = CallRate { at_once: 1, interval: Duration::from_millis(1
 const LAUNCHES: CallRate = CallRate { at_once: 1, interval: Duration::from_millis(12_250) };
 
 /// An account at Lambda.
-pub(in crate::provider) struct LambdaProvider {
+pub(crate) struct LambdaProvider {
     api: CloudApi,
     key: SecretString,
     image: String,
@@ -43,7 +43,7 @@ pub(in crate::provider) struct LambdaProvider {
 }
 
 impl LambdaProvider {
-    pub(in crate::provider) fn new(
+    pub(crate) fn new(
         spec: &ProviderSpec,
         key: SecretString,
         caller: (&str, &Clock),

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::provider::{InstanceType, Machine, MachineState, OrderSpec, labels};
+use crate::{InstanceType, Machine, MachineState, OrderSpec, labels};
 
 /// Longest key of a tag. Source: the pattern that the API names when it refuses one.
 const KEY_LIMIT: usize = 55;

@@ -7,7 +7,7 @@ use navarch_proto::fleet::StaticHost;
 use serde::{Deserialize, Serialize};
 
 use super::power::ManagementController;
-use crate::provider::{Machine, MachineState, catalogue::abstract_type};
+use crate::{Machine, MachineState, catalogue::abstract_type};
 
 /// Who has a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

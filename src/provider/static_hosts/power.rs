@@ -1,12 +1,12 @@
 use navarch_host::Clock;
+use navarch_outbound::Reply;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 use reqwest::{Method, StatusCode, Url};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 
-use crate::outbound::Reply;
-use crate::provider::{
+use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::CloudApi,

@@ -6,6 +6,7 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_host::{Clock, Instant};
+use navarch_outbound::Loss;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 
 use super::{
@@ -15,8 +16,7 @@ use super::{
     script::Action,
     ssh::Ssh,
 };
-use crate::outbound::Loss;
-use crate::provider::{
+use crate::{
     InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError, Restart,
     Termination,
     call_kind::Kind,
@@ -34,7 +34,7 @@ const BOOT_TIME: Duration = Duration::from_secs(900);
 const ORDER_AGE: Duration = Duration::from_secs(40 * 3_600);
 
 /// Machines of one's own.
-pub(in crate::provider) struct StaticProvider {
+pub(crate) struct StaticProvider {
     rack: Rack,
     wipe_command: String,
     /// Orders whose claim was not answered, by the host that they were sent to.
@@ -44,7 +44,7 @@ pub(in crate::provider) struct StaticProvider {
 }
 
 impl StaticProvider {
-    pub(in crate::provider) fn new(
+    pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
         caller: (&str, &Clock),

@@ -18,7 +18,7 @@ use navarch_proto::fleet::ProviderSpec;
 use serde_json::{Value, json};
 
 use super::testing::{Racks, order, provider};
-use crate::provider::{MachineState, ProviderError, Restart, Termination, labels};
+use crate::{MachineState, ProviderError, Restart, Termination, labels};
 
 const OURS: (&str, &str) = (labels::CLUSTER, "c-1");
 

@@ -7,6 +7,7 @@ use std::{
 
 use futures::{StreamExt as _, future::join_all};
 use navarch_host::{Clock, Instant};
+use navarch_outbound::Loss;
 use tokio::sync::Mutex;
 
 use super::{
@@ -14,8 +15,7 @@ use super::{
     script::Action,
     ssh::Ssh,
 };
-use crate::outbound::Loss;
-use crate::provider::{Machine, MachineState, ProviderError};
+use crate::{Machine, MachineState, ProviderError};
 
 /// Hosts that are asked at once.
 const AT_ONCE: usize = 32;

@@ -1,9 +1,8 @@
 use std::fmt::Write as _;
 
-use crate::{
-    config::quoted,
-    provider::user_data::{File, INSTALL_PATH},
-};
+use navarch_config::quoted;
+
+use crate::user_data::{File, INSTALL_PATH};
 
 const HOST: &str = include_str!("host.sh");
 const STOP_AGENT: &str = include_str!("stop_agent.sh");
@@ -46,7 +45,7 @@ impl Action<'_> {
 }
 
 /// A script that writes `files`, runs the last step of all machines, and leaves behind what ends the agent again.
-pub(in crate::provider) fn agent_script(files: &[File<'_>]) -> String {
+pub(crate) fn agent_script(files: &[File<'_>]) -> String {
     // The agent is not root, and reads `ca.pem` in this folder.
     let mut script =
         "#!/bin/sh\nset -eu\nmkdir -p /etc/navarch\nchmod a+x /etc/navarch\n".to_owned();

@@ -6,11 +6,11 @@ use std::{
 };
 
 use navarch_host::{Clock, run_program};
+use navarch_outbound::Loss;
 use navarch_proto::fleet::StaticHost;
 use tokio::process::Command;
 
-use crate::outbound::Loss;
-use crate::provider::call_kind::quote;
+use crate::call_kind::quote;
 
 /// How long a host may take, connecting included.
 const LIMIT: Duration = Duration::from_secs(60);

@@ -13,14 +13,14 @@ use std::{
 use navarch_host::{Clock, SystemSpawner};
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 
-use crate::provider::{
+use crate::{
     CustomProviders, Order, OrderSpec, Provider,
     fake::NoAgents,
     labels,
     registry::{BuildContext, build},
 };
 
-const SSHD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/peers/bin/sshd");
+const SSHD: &str = "target/peers/bin/sshd";
 
 /// The user that runs the test, whom these hosts let in.
 fn user() -> String {
@@ -54,7 +54,7 @@ impl Sshd {
 
     pub(super) async fn start(&mut self) {
         let log = fs::File::create(self.folder.join("log")).unwrap();
-        let mut sshd = Command::new(SSHD);
+        let mut sshd = Command::new(navarch_testing::workspace_path(SSHD));
         sshd.args(["-D", "-e", "-f"]).arg(self.folder.join("config"));
         sshd.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
         self.running = Some(sshd.spawn().unwrap());
@@ -104,7 +104,7 @@ pub(super) struct Racks {
 impl Racks {
     /// `count` hosts that are up; none: there is no sshd on this machine.
     pub(super) async fn start(count: usize) -> Option<Self> {
-        if !Path::new(SSHD).exists() {
+        if !navarch_testing::workspace_path(SSHD).exists() {
             println!("SKIPPED: {SSHD} is not there; run tests/peers/install.sh");
             return None;
         }

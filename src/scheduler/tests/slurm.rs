@@ -3,7 +3,7 @@
 
 use std::{
     fs,
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Child, Command, Stdio},
     sync::Arc,
     time::Duration,
@@ -87,7 +87,7 @@ impl Drop for Cluster {
 
 fn script() -> Command {
     let mut command = Command::new("sh");
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/peers/slurm.sh"));
+    command.arg(navarch_testing::workspace_path("tests/peers/slurm.sh"));
     command
 }
 

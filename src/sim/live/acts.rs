@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use navarch_client::rpc::{PausePool, ReportPoolMetrics, ScalePool};
+use navarch_config::format_millis;
+use navarch_fake_cloud::agents::NodeFault;
 use navarch_proto::api::{
     ListNodesRequest, NodeCommandType, NodeInfo, NodeStatus, PausePoolRequest,
     ReportPoolMetricsRequest, ScalePoolRequest,
@@ -9,14 +12,9 @@ use navarch_proto::api::{
 
 use super::{configuration::is_simulated, operator::REASON, scene::LiveScene};
 use crate::{
-    client::rpc::{PausePool, ReportPoolMetrics, ScalePool},
-    config::format_millis,
-    fake_cloud::agents::NodeFault,
-    sim::{
-        acts::draw,
-        error::SimError,
-        step::{Choice, Drought, Failure, Step},
-    },
+    acts::draw,
+    error::SimError,
+    step::{Choice, Drought, Failure, Step},
 };
 
 impl LiveScene<'_> {
@@ -191,7 +189,7 @@ mod tests {
     use navarch_proto::api::NodeMetadata;
 
     use super::*;
-    use crate::sim::live::configuration::SIMULATED;
+    use crate::live::configuration::SIMULATED;
 
     /// Without it a scenario could cordon or drain a machine that somebody works on.
     #[test]

@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+use navarch_client::{
+    Failure,
+    rpc::{ForgetNode, ScalePool},
+};
 use navarch_proto::api::{ForgetNodeRequest, ListNodesRequest, NodeStatus, ScalePoolRequest};
 
 use super::{
@@ -9,13 +13,7 @@ use super::{
     operator::{Manner, Operator},
     options::LiveOptions,
 };
-use crate::{
-    client::{
-        Failure,
-        rpc::{ForgetNode, ScalePool},
-    },
-    sim::error::SimError,
-};
+use crate::error::SimError;
 
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(500);

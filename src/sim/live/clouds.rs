@@ -3,19 +3,17 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+use navarch_fake_cloud::{
+    Controls, FakeCloud, FakeCloudOptions, Watcher,
+    agents::{AgentOptions, Loads, NodeFault, NodeFaults},
+    audit_log::Change,
+};
 use navarch_host::TaskHandle;
 use navarch_proto::fleet::ProviderSpec;
 use tokio_util::sync::CancellationToken;
 
 use super::options::LiveOptions;
-use crate::{
-    fake_cloud::{
-        Controls, FakeCloud, FakeCloudOptions, Watcher,
-        agents::{AgentOptions, Loads, NodeFault, NodeFaults},
-        audit_log::Change,
-    },
-    sim::{bills::Bills, error::SimError, scenario::Scenario},
-};
+use crate::{bills::Bills, error::SimError, scenario::Scenario};
 
 /// A fake cloud for each provider of any of a scenario's configurations, with the agents of its machines.
 pub(super) struct Clouds {

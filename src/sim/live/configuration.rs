@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
 
+use navarch_config::Yaml;
 use navarch_proto::api::NodeInfo;
 
-use crate::{config::Yaml, sim::configuration::Configuration};
+use crate::configuration::Configuration;
 
 /// The label of pools that live runs make, and of their machines.
 pub(super) const SIMULATED: &str = "simulated";
@@ -59,8 +60,10 @@ impl Applied {
 
 #[cfg(test)]
 mod tests {
+    use navarch_config::parse_fleet;
+
     use super::*;
-    use crate::{config::parse_fleet, sim::parse};
+    use crate::parse;
 
     const SCENARIO: &str = "\
 name: s

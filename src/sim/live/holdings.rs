@@ -1,3 +1,4 @@
+use navarch_client::rpc::{GetFleetStatus, ListInstances};
 use navarch_proto::api::{
     GetFleetStatusRequest, InstanceInfo, InstanceState, ListInstancesRequest, ListNodesRequest,
     NodeInfo, NodeStatus, PoolInfo,
@@ -7,10 +8,7 @@ use super::{
     configuration::{Applied, SIMULATED, is_simulated},
     operator::{Manner, Operator},
 };
-use crate::{
-    client::rpc::{GetFleetStatus, ListInstances},
-    sim::{configuration::Configuration, error::SimError, scenario::Scenario},
-};
+use crate::{configuration::Configuration, error::SimError, scenario::Scenario};
 
 /// Names shown at most.
 const SHOWN: usize = 8;
@@ -172,7 +170,7 @@ mod tests {
     use navarch_proto::api::NodeMetadata;
 
     use super::*;
-    use crate::sim::parse;
+    use crate::parse;
 
     /// Goes from a pool `a` to pools `b` and `c`.
     const SCENARIO: &str = "\

@@ -1,18 +1,16 @@
 use std::time::Duration;
 
+use navarch_client::{
+    CallOptions, Client, ClientOptions, Rpc,
+    rpc::{ApplyFleet, IssueCommand, ListEvents, ListNodes, ListPools},
+};
 use navarch_proto::api::{
     ApplyFleetRequest, FleetEvent, IssueCommandRequest, ListEventsRequest, ListNodesRequest,
     ListPoolsRequest, NodeCommandType, NodeInfo, PoolInfo,
 };
 
 use super::{configuration::Applied, options::LiveOptions};
-use crate::{
-    client::{
-        CallOptions, Client, ClientOptions, Rpc,
-        rpc::{ApplyFleet, IssueCommand, ListEvents, ListNodes, ListPools},
-    },
-    sim::error::SimError,
-};
+use crate::error::SimError;
 
 /// How long a call may take: far longer than a change of leader.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);

@@ -1,9 +1,8 @@
 use std::{fmt, path::PathBuf, sync::Arc};
 
+use navarch_client::ClientOptions;
 use secrecy::SecretString;
 use tokio_util::sync::CancellationToken;
-
-use crate::client::ClientOptions;
 
 /// The group that a scenario is played against, and what may be done to it.
 #[derive(Clone)]

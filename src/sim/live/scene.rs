@@ -1,6 +1,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
+use navarch_config::format_millis;
 use navarch_host::{Clock, Instant, SharedRng};
 use navarch_proto::api::{FleetEvent, PoolInfo};
 
@@ -11,15 +12,12 @@ use super::{
     options::LiveOptions,
 };
 use crate::{
-    config::format_millis,
-    sim::{
-        configuration::Configuration,
-        error::SimError,
-        scenario::Scenario,
-        snapshot::{PoolLook, Snapshot},
-        stage::Stage,
-        step::Step,
-    },
+    configuration::Configuration,
+    error::SimError,
+    scenario::Scenario,
+    snapshot::{PoolLook, Snapshot},
+    stage::Stage,
+    step::Step,
 };
 
 /// A group, the fake clouds that it buys from, and the agents of their machines.

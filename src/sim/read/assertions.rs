@@ -1,12 +1,10 @@
+use navarch_config::{DocumentValue, Section, Zero, format_millis};
 use navarch_fleet::EventKind;
 
 use super::{names::Names, timeline::time};
 use crate::{
-    config::{DocumentValue, Section, Zero, format_millis},
-    sim::{
-        assertion::{Assertion, Claim, Range, When},
-        training::losses::Cause,
-    },
+    assertion::{Assertion, Claim, Range, When},
+    training::losses::Cause,
 };
 
 const CLAIMS: [&str; 10] = [

@@ -1,10 +1,9 @@
 use std::{collections::BTreeMap, time::Duration};
 
+use navarch_config::{Section, Zero};
+
 use super::names::Names;
-use crate::{
-    config::{Section, Zero},
-    sim::scenario::CloudPlan,
-};
+use crate::scenario::CloudPlan;
 
 const KEYS: [&str; 4] = ["boot_delay", "shutdown_delay", "capacity", "agents_name"];
 /// Machines of one type at most.

@@ -1,12 +1,10 @@
 use std::{fs, path::Path};
 
+use navarch_config::{ConfigError, DocumentValue, FAKE, Section, Yaml};
+use navarch_health::Policy;
 use navarch_proto::fleet::FleetSpec;
 
-use crate::{
-    config::{self, ConfigError, DocumentValue, FAKE, Section, Yaml},
-    health::Policy,
-    sim::configuration::Configuration,
-};
+use crate::configuration::Configuration;
 
 /// The configuration under a key: a map that is one, or a path to one.
 pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Configuration> {
@@ -14,7 +12,8 @@ pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Co
     let read = match &entry.node.value {
         DocumentValue::Map(_) => {
             let place = (section.key(key), entry.key_span.clone());
-            let (fleet, policy) = config::read_block(section.report, place, &entry.node, folder)?;
+            let (fleet, policy) =
+                navarch_config::read_block(section.report, place, &entry.node, folder)?;
             let fleet = with_policy(section, key, (fleet, policy.as_deref()))?;
             Some(Configuration { fleet, yaml: Yaml::from(&entry.node) })
         }
@@ -27,7 +26,7 @@ pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Co
 }
 
 fn load(path: &Path) -> Result<Configuration, ConfigError> {
-    let fleet = config::load(path)?.fleet;
+    let fleet = navarch_config::load(path)?.fleet;
     let text = fs::read_to_string(path)
         .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
     Ok(Configuration { fleet, yaml: Yaml::read(&text, &path.display().to_string())? })
@@ -39,7 +38,7 @@ fn with_policy(
     (mut fleet, policy): (FleetSpec, Option<&Path>),
 ) -> Option<FleetSpec> {
     if let Some(path) = policy {
-        let text = config::read_policy(path);
+        let text = navarch_config::read_policy(path);
         fleet.policy_yaml = text.map_err(|error| section.problem(key, error.to_string())).ok()?;
     }
     Some(fleet)

@@ -20,9 +20,10 @@ mod training;
 
 use std::{fs, path::Path};
 
+use navarch_config::{ConfigError, DocumentNode, Report, Section, Zero, parse_document};
+
 use self::names::Names;
 use super::scenario::Scenario;
-use crate::config::{ConfigError, DocumentNode, Report, Section, Zero, parse_document};
 
 /// Bytes of a scenario file at most.
 const MAX_FILE: usize = 1024 * 1024;

@@ -1,9 +1,9 @@
 use std::{collections::BTreeSet, path::Path};
 
+use navarch_config::{DocumentNode, DocumentValue, Report, Section, nearest};
 use navarch_proto::fleet::FleetSpec;
 
 use super::configuration;
-use crate::config::{DocumentNode, DocumentValue, Report, Section, nearest};
 
 /// The pools and providers of all of a scenario's configurations.
 pub(super) struct Names {

@@ -1,4 +1,4 @@
-use crate::sim::parse;
+use crate::parse;
 
 const CONFIG: &str = "\
 config:

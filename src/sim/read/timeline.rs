@@ -1,15 +1,13 @@
 use std::path::Path;
 
+use navarch_config::{Section, Zero, format_millis};
 use navarch_fleet::RepairAction;
+use navarch_provider::fake::CloudFault;
 
 use super::{configuration, names::Names};
 use crate::{
-    config::{Section, Zero, format_millis},
-    provider::fake::CloudFault,
-    sim::{
-        scenario::Mark,
-        step::{Choice, Count, Drought, Failure, Load, Queue, Step},
-    },
+    scenario::Mark,
+    step::{Choice, Count, Drought, Failure, Load, Queue, Step},
 };
 
 const KEYS: [&str; 18] = [

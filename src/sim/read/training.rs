@@ -1,10 +1,8 @@
+use navarch_config::{DocumentValue, Section, Zero};
 use navarch_fleet::RepairAction;
 use navarch_proto::fleet::{FleetSpec, PoolSpec};
 
-use crate::{
-    config::{DocumentValue, Section, Zero},
-    sim::training::plan::{FailureKind, JobPlan, Symptom, TrainingPlan},
-};
+use crate::training::plan::{FailureKind, JobPlan, Symptom, TrainingPlan};
 
 const HOUR_MS: u64 = 3_600_000;
 const MAX_MACHINES: u32 = 100_000;

@@ -1,7 +1,9 @@
 use std::fmt::Write as _;
 
+use navarch_config::format_millis;
+
 use super::escape::Escaped;
-use crate::{config::format_millis, sim::run::Done};
+use crate::run::Done;
 
 /// Of the whole picture, in its own units.
 const WIDTH: f64 = 860.0;

@@ -30,7 +30,7 @@ pub fn write(run: &Run, folder: &Path) -> Result<PathBuf, SimError> {
 }
 
 /// The same, with all figures.
-pub(crate) fn write_full(run: &FullRun, folder: &Path) -> Result<PathBuf, SimError> {
+pub fn write_full(run: &FullRun, folder: &Path) -> Result<PathBuf, SimError> {
     let failed = |path: &Path| {
         let path = path.to_owned();
         move |source| SimError::Write { path, source }

@@ -1,15 +1,14 @@
 use std::{collections::BTreeSet, fmt::Write as _};
 
+use navarch_config::format_millis;
+
 use super::{
     chart::{Chart, Curve},
     escape::Escaped,
 };
 use crate::{
-    config::format_millis,
-    sim::{
-        run::{FullRun, PoolSample, Run},
-        training::losses::Cause,
-    },
+    run::{FullRun, PoolSample, Run},
+    training::losses::Cause,
 };
 
 const STYLE: &str = "\
@@ -137,7 +136,7 @@ fn gpu_hours_lost(FullRun { run, lost, .. }: &FullRun) -> String {
 fn curve<'a>(
     run: &Run,
     name: &'a str,
-    value: impl Fn(&crate::sim::run::Sample) -> Option<f64>,
+    value: impl Fn(&crate::run::Sample) -> Option<f64>,
 ) -> Curve<'a> {
     let points = run.samples.iter().map(|sample| (sample.at_ms, value(sample)));
     Curve { name, points: points.collect() }

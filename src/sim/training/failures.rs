@@ -1,9 +1,9 @@
 use std::{collections::VecDeque, time::Duration};
 
 use navarch_host::SharedRng;
+use navarch_provider::timestamp::millis;
 
 use super::plan::{FailureKind, TrainingPlan};
-use crate::provider::timestamp::millis;
 
 /// A failure that will happen.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn failures_have_their_rate_and_do_not_depend_on_spares() {
         let text = include_str!("../../../deploy/scenarios/a-month.yaml");
-        let plan = crate::sim::parse(text, "a-month").unwrap().training.unwrap();
+        let plan = crate::parse(text, "a-month").unwrap().training.unwrap();
         let of = |slots| draw(&plan, slots, 1_000 * 86_400_000, &SharedRng::seeded(1));
         let (without, mut with) = (of(1_000), of(1_006));
         assert!((6_250..6_750).contains(&without.len()), "{}", without.len());

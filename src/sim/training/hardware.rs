@@ -14,11 +14,11 @@ const REPORT_MS: u64 = 720_000;
 
 /// The hosts behind a pool's machines. The clouds and the workload share it.
 #[derive(Clone)]
-pub(in crate::sim) struct SharedHardware(Arc<Mutex<Hardware>>);
+pub(crate) struct SharedHardware(Arc<Mutex<Hardware>>);
 
 /// Times are milliseconds since the Unix epoch.
 #[derive(Default)]
-pub(in crate::sim) struct Hardware {
+pub(crate) struct Hardware {
     reservation: Option<u32>,
     host_repair_ms: u64,
     /// How long each rented machine takes to boot.
@@ -34,29 +34,29 @@ pub(in crate::sim) struct Hardware {
 }
 
 impl SharedHardware {
-    pub(in crate::sim) fn new(plan: &TrainingPlan) -> Self {
+    pub(crate) fn new(plan: &TrainingPlan) -> Self {
         let TrainingPlan { reservation, host_repair_ms, .. } = *plan;
         Self(Arc::new(Mutex::new(Hardware { reservation, host_repair_ms, ..Hardware::default() })))
     }
 
-    pub(in crate::sim) fn lock(&self) -> MutexGuard<'_, Hardware> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Hardware> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Hardware {
-    pub(in crate::sim) fn has_free_host(&self) -> bool {
+    pub(crate) fn has_free_host(&self) -> bool {
         self.reservation
             .is_none_or(|hosts| self.machines.len() + self.hosts_back_ms.len() < hosts as usize)
     }
 
-    pub(in crate::sim) fn rent(&mut self, machine: &str, boot_ms: u64, now_ms: u64) {
+    pub(crate) fn rent(&mut self, machine: &str, boot_ms: u64, now_ms: u64) {
         self.machines.insert(machine.to_owned(), boot_ms);
         self.boots_ms.push(now_ms + boot_ms);
     }
 
     /// A host whose hardware is broken is not rented out again before it is mended.
-    pub(in crate::sim) fn give_back(&mut self, machine: &str, now_ms: u64) {
+    pub(crate) fn give_back(&mut self, machine: &str, now_ms: u64) {
         self.machines.remove(machine);
         self.repairs.remove(machine);
         if self.faults.remove(machine) >= Some(RepairAction::RepairHost) {
@@ -65,7 +65,7 @@ impl Hardware {
     }
 
     /// Begins a repair, unless one is under way.
-    pub(in crate::sim) fn begin(&mut self, machine: &str, action: RepairAction, now_ms: u64) {
+    pub(crate) fn begin(&mut self, machine: &str, action: RepairAction, now_ms: u64) {
         let Some(&boot_ms) =
             self.machines.get(machine).filter(|_| !self.repairs.contains_key(machine))
         else {

@@ -4,7 +4,7 @@ use serde::{Serialize, Serializer};
 
 /// Why the GPUs of a job do nothing of use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub enum Cause {
     /// The control plane does not know of the failure yet.
     Detection,
     /// It knows, and no repair or purchase has begun.
@@ -18,7 +18,8 @@ pub(crate) enum Cause {
 }
 
 impl Cause {
-    pub(crate) const ALL: [Self; 6] = [
+    #[doc(hidden)]
+    pub const ALL: [Self; 6] = [
         Self::Detection,
         Self::Decision,
         Self::PurchaseOrRepair,
@@ -41,7 +42,7 @@ impl Cause {
 
 /// GPU time by cause. Serialized as GPU-hours, with their `total`.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct GpuHoursLost([u64; Cause::ALL.len()]);
+pub struct GpuHoursLost([u64; Cause::ALL.len()]);
 
 impl GpuHoursLost {
     pub(super) fn add(&mut self, cause: Cause, gpu_ms: u64) {
@@ -49,7 +50,7 @@ impl GpuHoursLost {
     }
 
     /// GPU-hours of one cause, or of all.
-    pub(crate) fn of(&self, cause: Option<Cause>) -> f64 {
+    pub fn of(&self, cause: Option<Cause>) -> f64 {
         hours(cause.map_or_else(|| self.0.iter().sum(), |cause| self.0[cause as usize]))
     }
 }
@@ -63,18 +64,18 @@ impl Serialize for GpuHoursLost {
 
 /// What failures have cost the jobs so far.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(crate) struct Losses {
+pub struct Losses {
     /// Failures that hit a job.
-    pub(crate) failures: u32,
-    pub(crate) gpu_hours_lost: GpuHoursLost,
+    pub failures: u32,
+    pub gpu_hours_lost: GpuHoursLost,
     /// What the jobs could have used since they began.
-    pub(crate) gpu_hours_of_jobs: f64,
+    pub gpu_hours_of_jobs: f64,
     /// What ready spares have waited.
-    pub(crate) gpu_hours_of_spares: f64,
+    pub gpu_hours_of_spares: f64,
     /// The longest time from a failure until a spare had its place, of spares that were ready when it happened.
     pub(crate) longest_spare_delay_ms: u64,
 }
 
-pub(in crate::sim) fn hours(ms: u64) -> f64 {
+pub(crate) fn hours(ms: u64) -> f64 {
     Duration::from_millis(ms).as_secs_f64() / 3_600.0
 }

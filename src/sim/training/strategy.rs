@@ -1,6 +1,6 @@
 use navarch_fleet::RepairAction;
 
-use crate::sim::scenario::Scenario;
+use crate::scenario::Scenario;
 
 /// Each strategy by its name, the repairs that it allows, and whether it keeps the spares.
 const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
@@ -11,15 +11,15 @@ const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
 ];
 
 /// A scenario with one strategy and one rate of failures.
-pub(crate) struct Variant {
-    pub(crate) strategy: &'static str,
-    pub(crate) rate: f64,
-    pub(crate) scenario: Scenario,
+pub struct Variant {
+    pub strategy: &'static str,
+    pub rate: f64,
+    pub scenario: Scenario,
 }
 
 /// Every strategy at every rate; none for a scenario without jobs and failures. The file's assertions are about the file's own
 /// strategy, so the variants have none.
-pub(crate) fn variants(scenario: &Scenario) -> Vec<Variant> {
+pub fn variants(scenario: &Scenario) -> Vec<Variant> {
     let vary =
         |rate: f64, (strategy, repairs, has_spares): (&'static str, &[RepairAction], bool)| {
             let mut scenario = Scenario { assertions: Vec::new(), ..scenario.clone() };

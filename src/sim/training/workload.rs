@@ -14,7 +14,7 @@ use super::{
     losses::{Cause, Losses},
     plan::{Symptom, TrainingPlan},
 };
-use crate::sim::{
+use crate::{
     agents::{Agents, acknowledgement},
     scenario::Scenario,
     step::Failure,
@@ -28,7 +28,7 @@ const PENDING_STEP_MS: u64 = 30_000;
 const IDLE_STEP_MS: u64 = 1_800_000;
 
 /// Breaks machines, carries out their repairs, and runs the jobs. Times are milliseconds since the Unix epoch.
-pub(in crate::sim) struct Workload {
+pub(crate) struct Workload {
     plan: TrainingPlan,
     start_ms: u64,
     failures: VecDeque<DrawnFailure>,
@@ -46,7 +46,7 @@ pub(in crate::sim) struct Workload {
 }
 
 impl Workload {
-    pub(in crate::sim) fn new(
+    pub(crate) fn new(
         (scenario, plan): (&Scenario, &TrainingPlan),
         (hardware, agents): (SharedHardware, Arc<Agents>),
         rng: &SharedRng,
@@ -68,16 +68,12 @@ impl Workload {
         }
     }
 
-    pub(in crate::sim) fn losses(&self) -> Losses {
+    pub(crate) fn losses(&self) -> Losses {
         self.jobs.losses
     }
 
     /// Does what is due by now. Returns what agents and people tell the control plane, each with its actor.
-    pub(in crate::sim) fn advance(
-        &mut self,
-        fleet: &FleetState,
-        now_ms: u64,
-    ) -> Vec<(Kind, String)> {
+    pub(crate) fn advance(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<(Kind, String)> {
         let shared = self.hardware.clone();
         let hardware = &mut *shared.lock();
         self.jobs.count_until(
@@ -103,7 +99,7 @@ impl Workload {
     }
 
     /// For how long nothing will happen, as far as anybody can tell.
-    pub(in crate::sim) fn idle_ms(&self, fleet: &FleetState, now_ms: u64) -> u64 {
+    pub(crate) fn idle_ms(&self, fleet: &FleetState, now_ms: u64) -> u64 {
         let hardware = self.hardware.lock();
         let unnoticed = hardware
             .faulty()

@@ -23,7 +23,7 @@ use navarch_chaos::{
 use navarch_host::SystemSpawner;
 use navarch_proto::api;
 
-use crate::{LIMIT, Turn, group, workloads::said};
+use crate::group::{LIMIT, Turn, group, workloads::said};
 
 const NODE: &str = "rack-7";
 

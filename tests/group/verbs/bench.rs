@@ -4,7 +4,7 @@ use navarch_chaos::proc::{Group, GroupOptions};
 use serde_json::json;
 
 use super::{cli::Cli, verb_tree::VerbTree};
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 pub(super) async fn run(turn: &Turn, verbs: &VerbTree) {
     let group = Group::start(&turn.host, GroupOptions { replicas: 1, ..group() }).await.unwrap();

@@ -6,7 +6,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use super::verb_tree::VerbTree;
-use crate::{LIMIT, Turn};
+use crate::group::{LIMIT, Turn};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_navarch");
 

@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::cli::{Cli, text};
-use crate::{LIMIT, pools::dealings};
+use crate::group::{LIMIT, pools::dealings};
 
 pub(super) async fn run(cli: &Cli<'_>, group: &Group) {
     let adopted = adopt(cli, group).await;

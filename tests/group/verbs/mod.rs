@@ -13,7 +13,7 @@ use navarch_chaos::proc::{CloudApi, FleetFile, Group, GroupOptions};
 use serde_json::json;
 
 use self::{cli::Cli, verb_tree::VerbTree};
-use crate::{Turn, group};
+use crate::group::{Turn, group};
 
 /// The fake cloud speaks the API of AWS, because only that provider type can adopt a machine.
 const CLOUD: CloudApi = CloudApi::Aws;

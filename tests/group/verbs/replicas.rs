@@ -4,7 +4,7 @@ use navarch_chaos::proc::Group;
 use serde_json::json;
 
 use super::cli::Cli;
-use crate::LIMIT;
+use crate::group::LIMIT;
 
 pub(super) async fn run(cli: &Cli<'_>, group: &mut Group) {
     membership(cli, group).await;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use navarch::client::{
+use navarch_client::{
     CallError, CallOptions,
     rpc::{ApplyFleet, GetPool, ScalePool},
 };

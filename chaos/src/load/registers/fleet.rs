@@ -98,7 +98,7 @@ mod tests {
     fn files_differ_in_the_register_alone() {
         let fleet = RegisterFleet::new(FleetFile::quiet(), 2);
         let [seven, eight] =
-            [7, 8].map(|value| navarch::config::parse_fleet(&fleet.yaml(value), "").unwrap());
+            [7, 8].map(|value| navarch_config::parse_fleet(&fleet.yaml(value), "").unwrap());
         let names: Vec<_> = seven.pools.iter().map(|pool| pool.name.as_str()).collect();
         assert_eq!(names, ["register-0", "register-1", "register-spec"]);
         assert_eq!((seven.pools[2].max_nodes, eight.pools[2].max_nodes), (7, 8));

@@ -3,7 +3,7 @@ use std::{
     time::Duration,
 };
 
-use navarch::client::{CallOptions, rpc::PausePool};
+use navarch_client::{CallOptions, rpc::PausePool};
 use navarch_host::TaskHandle;
 use navarch_proto::api;
 use tokio::sync::RwLock;

@@ -1,6 +1,6 @@
 use std::{collections::BTreeSet, path::Path, time::Duration};
 
-use navarch::client::{
+use navarch_client::{
     CallOptions,
     rpc::{GetFleetStatus, TransferLeader},
 };

@@ -9,7 +9,7 @@ mod pool;
 use std::time::Duration;
 
 use clap::Args;
-use navarch::config::parse_duration;
+use navarch_config::parse_duration;
 use navarch_host::Instant;
 use serde::Serialize;
 

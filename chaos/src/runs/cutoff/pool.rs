@@ -1,13 +1,11 @@
 use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{GetFleetStatus, ListInstances, ListNodes},
-    },
-    fake_cloud::audit_log::{AuditLogEntry, Effect},
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{GetFleetStatus, ListInstances, ListNodes},
 };
+use navarch_fake_cloud::audit_log::{AuditLogEntry, Effect};
 use navarch_proto::{api, timestamp::to_unix_ms};
 
 use crate::{error::ChaosError, host::Host, load::journal, proc::http, wait::until};

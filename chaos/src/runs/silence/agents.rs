@@ -7,15 +7,13 @@ use std::{
 };
 
 use futures::stream::{self, StreamExt as _};
-use navarch::{
-    agent::{
-        client_options,
-        heartbeat::{LONGEST_CALL, after_beat},
-    },
-    client::{
-        CallOptions, Client, Failure,
-        rpc::{Heartbeat, RegisterNode},
-    },
+use navarch_agent::{
+    client_options,
+    heartbeat::{LONGEST_CALL, after_beat},
+};
+use navarch_client::{
+    CallOptions, Client, Failure,
+    rpc::{Heartbeat, RegisterNode},
 };
 use navarch_host::{Instant, TaskHandle};
 use navarch_proto::api;
@@ -32,7 +30,7 @@ pub(super) const TICK: Duration = Duration::from_millis(100);
 /// Time that is counted: far more than a run takes.
 const TICKS: usize = 24 * 36_000;
 
-/// Agents that only beat. Each goes by the loop of `navarch::agent`'s heartbeat (one call an interval, retried by the
+/// Agents that only beat. Each goes by the loop of `navarch_agent`'s heartbeat (one call an interval, retried by the
 /// client for a second, a missed one not made up for) over the client that agents use, with
 /// their options; several may share a connection.
 pub(super) struct Agents {

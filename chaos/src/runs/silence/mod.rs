@@ -11,10 +11,8 @@ mod network;
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
 use clap::Args;
-use navarch::{
-    client::{CallOptions, Client, rpc::GetFleetStatus},
-    config::parse_duration,
-};
+use navarch_client::{CallOptions, Client, rpc::GetFleetStatus};
+use navarch_config::parse_duration;
 use navarch_host::Instant;
 use navarch_proto::api;
 use serde::Serialize;

@@ -15,7 +15,7 @@ mod shop;
 
 use std::{collections::BTreeMap, time::Duration};
 
-use navarch::client::Client;
+use navarch_client::Client;
 use navarch_host::Instant;
 use rand::RngExt as _;
 use serde::Serialize;

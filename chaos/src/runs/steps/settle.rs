@@ -1,13 +1,11 @@
 use std::time::Duration;
 
-use navarch::{
-    client::{
-        CallOptions, Client,
-        rpc::{ListCommands, ListNodes, ListReplicas},
-    },
-    fake_cloud::audit_log::Effect,
-    fleet::RepairAction,
+use navarch_client::{
+    CallOptions, Client,
+    rpc::{ListCommands, ListNodes, ListReplicas},
 };
+use navarch_fake_cloud::audit_log::Effect;
+use navarch_fleet::RepairAction;
 use navarch_proto::api;
 
 use super::planted::PLANTED;

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch::provider::{
+use navarch_provider::{
     Order, OrderSpec, Provider as _,
     http::{HttpOptions, HttpProvider},
     labels,

@@ -1,11 +1,9 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch::{
-    fake_cloud::faults::{FaultKind, Operation},
-    provider::{InstanceType, Machine, Order, Provider, ProviderError, Termination},
-};
+use navarch_fake_cloud::faults::{FaultKind, Operation};
 use navarch_host::Clock;
+use navarch_provider::{InstanceType, Machine, Order, Provider, ProviderError, Termination};
 
 use super::market::{Asker, CloudModel};
 

@@ -6,20 +6,18 @@ use std::{
 };
 
 use bytes::Bytes;
-use navarch::{
-    fake_cloud::{
-        audit_log::{AuditLogEntry, Effect},
-        faults::FaultKind,
-    },
-    provider::{
-        Machine, MachineState, ProviderError, Termination,
-        fake::{
-            AgentBooter, AgentHandle, CloudFault, CloudOptions, Filter, SimulatedCloud, Terminated,
-        },
-        labels,
-    },
+use navarch_fake_cloud::{
+    audit_log::{AuditLogEntry, Effect},
+    faults::FaultKind,
 };
 use navarch_host::SharedRng;
+use navarch_provider::{
+    Machine, MachineState, ProviderError, Termination,
+    fake::{
+        AgentBooter, AgentHandle, CloudFault, CloudOptions, Filter, SimulatedCloud, Terminated,
+    },
+    labels,
+};
 
 use super::super::trace::{Trace, now};
 use crate::report::millis_of;
@@ -206,7 +204,7 @@ impl CloudModel {
         machines
     }
 
-    pub(super) fn types(&self) -> Vec<navarch::provider::InstanceType> {
+    pub(super) fn types(&self) -> Vec<navarch_provider::InstanceType> {
         self.lock().cloud.types()
     }
 

@@ -1,9 +1,9 @@
 use navarch_fleet::{FleetState, Instance, InstanceState, LogTime};
 use navarch_proto::api::ExplainResponse;
+use navarch_provider::set_up::set_up_of;
 use tonic::Status;
 
 use super::{finding, when};
-use crate::provider::set_up::set_up_of;
 
 /// Why an instance is in the state that it is in, and what it waits for.
 pub(super) fn explain(

@@ -12,13 +12,13 @@ use tonic::Status;
 pub(super) use repair::next as next_repair;
 
 use super::list_events::concerns;
-use crate::api::call::{Answer, Call};
+use crate::call::{Answer, Call};
 
 /// Events of the journal in an answer at most.
 const MAX_EVENTS: usize = 20;
 
 /// Explains one subject.
-pub(in crate::api) async fn explain(
+pub(crate) async fn explain(
     call: Call,
     request: ExplainRequest,
 ) -> Result<Answer<ExplainResponse>, Status> {

@@ -3,7 +3,7 @@ use navarch_proto::api::{DecidingEvent, ExplainResponse, Finding, HealthEventTyp
 use tonic::Status;
 
 use super::{breakers, finding, repair, when};
-use crate::api::{agent::gpu_driver, call::unknown_node};
+use crate::{agent::gpu_driver, call::unknown_node};
 
 /// Why a node has the status that it has.
 pub(super) fn explain(
@@ -194,12 +194,12 @@ mod tests {
         api::RegisterNodeRequest,
         fleet::{RecordVerdict, RegisterNode, proposal::Kind},
     };
-
-    use super::*;
-    use crate::store::{
+    use navarch_store::{
         Author,
         testing::{TestGroup, propose},
     };
+
+    use super::*;
 
     /// Without it a node that is out of service would be called healthy by the very rule that took it out.
     #[tokio::test(flavor = "current_thread")]

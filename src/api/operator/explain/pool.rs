@@ -3,14 +3,12 @@ use navarch_proto::{
     api::{ExplainResponse, Finding},
     fleet::{DecisionInputs, LastDecision, PoolSpec},
 };
+use navarch_provider::drift::drifted;
+use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use tonic::Status;
 
 use super::{breakers, finding, when};
-use crate::{
-    api::operator::get_pool::pool_info,
-    provider::drift::drifted,
-    scaling::{Autoscalers, from_inputs, with_demand},
-};
+use crate::operator::get_pool::pool_info;
 
 /// Machines that are named which have work left.
 const DRAINS: usize = 10;

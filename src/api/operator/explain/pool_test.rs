@@ -3,12 +3,12 @@ use navarch_proto::fleet::{
     HoldReplacement, PausePool, PoolProvider, ProviderSpec, RecordBreaker, RequestInstance,
     ScalePool, SetPoolTarget, proposal::Kind,
 };
-
-use super::*;
-use crate::store::{
+use navarch_store::{
     Author, FleetStore,
     testing::{TestGroup, propose},
 };
+
+use super::*;
 
 /// A pool `a` of 1 to 3 machines at provider `cloud`.
 fn fleet() -> FleetStore {
@@ -228,7 +228,7 @@ async fn a_decision_is_made_again_from_its_inputs() {
 async fn a_decision_of_an_own_autoscaler_is_made_again_where_there_is_one() {
     use std::{collections::BTreeMap, sync::Arc};
 
-    use crate::scaling::{Autoscaler, Decision, Needs, PoolView};
+    use navarch_scaling::{Autoscaler, Decision, Needs, PoolView};
 
     struct Own(&'static str);
 
@@ -270,7 +270,7 @@ async fn a_decision_of_an_own_autoscaler_is_made_again_where_there_is_one() {
             (text, told) => text == told,
         };
         assert!(fits, "{decided} {here:?}: {text:?}");
-        let pool = crate::api::operator::get_pool::pool_info(&store.view().fleet, "a").unwrap();
+        let pool = crate::operator::get_pool::pool_info(&store.view().fleet, "a").unwrap();
         assert_eq!(pool.autoscaler == "x-night", decided == night, "{}", pool.autoscaler);
     }
 }

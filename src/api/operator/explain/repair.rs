@@ -46,7 +46,7 @@ fn done(command: &NodeCommand, now: LogTime) -> Option<Finding> {
 }
 
 /// What comes next for an unhealthy node; none: its replacement, or nothing, as its health says.
-pub(in crate::api::operator) fn next(fleet: &FleetState, node: &Node) -> Option<String> {
+pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<String> {
     let repair = fleet.repair(node)?;
     let (name, id) = (repair.action.name(), &node.id);
     Some(match repair.step {

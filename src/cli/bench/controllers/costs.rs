@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::{
+use crate::{
     failure::Failure,
     output::{Cell, Column, Format, Printer, render},
 };

@@ -3,8 +3,10 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use navarch_cluster::ReplicaId;
+use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::NodeNumber;
 use navarch_host::{Clock, FakeClock};
+use navarch_notify::{Channels, Observers};
 use navarch_proto::{
     api::{GpuMetrics, NodeMetrics, RegisterNodeRequest},
     fleet::{
@@ -12,20 +14,20 @@ use navarch_proto::{
         RequestInstance, ScalePool, proposal::Kind,
     },
 };
+use navarch_provider::{Machine, MachineState, Provider, labels};
+use navarch_scaling::{
+    Autoscalers,
+    metrics_source::{Heartbeats, Pushed, Sources},
+};
+use navarch_store::{
+    Author, FleetMachine, FleetStore, LeadershipState, LocalGroup,
+    leader::{Controller, LeaderSession},
+    liveness::Liveness,
+};
 
 use super::{
     listed_cloud::ListedCloud,
     spec::{INSTANCE_TYPE, JOBS_PER_NODE, PROVIDER, REGION, pool_name, spec},
-};
-use crate::{
-    controllers::{self, ControllerParts, Notifiers, Providers},
-    leader::{Controller, LeaderSession},
-    liveness::Liveness,
-    metrics_source::{Heartbeats, Pushed, Sources},
-    notify::{Channels, Observers},
-    provider::{Machine, MachineState, Provider, labels},
-    scaling::Autoscalers,
-    store::{Author, FleetMachine, FleetStore, LeadershipState, LocalGroup},
 };
 
 /// When the fleet's time begins: any plausible wall clock.
@@ -67,7 +69,7 @@ impl BenchFleet {
             time,
             cloud,
             leader: LeaderSession::new(session, store.clone(), Duration::from_millis(300)),
-            controllers: controllers::all(&parts),
+            controllers: navarch_controllers::all(&parts),
             store,
             liveness,
             numbers: Vec::with_capacity(nodes),
@@ -164,7 +166,7 @@ impl BenchFleet {
 }
 
 /// A leader's store in this process, and its session.
-pub(in crate::cli::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), String> {
+pub(in crate::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), String> {
     let (machine, views) = FleetMachine::new();
     let group = LocalGroup::new(Box::new(machine), 1, clock.clone());
     let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
@@ -174,7 +176,7 @@ pub(in crate::cli::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u
 }
 
 /// A local group answers at once.
-pub(in crate::cli::bench) fn propose(
+pub(in crate::bench) fn propose(
     store: &FleetStore,
     kind: Kind,
     author: &Author,
@@ -199,7 +201,8 @@ fn open_session(store: &FleetStore) -> Result<u64, String> {
 
 fn parts(cloud: &Arc<ListedCloud>, liveness: &Arc<Liveness>, clock: &Clock) -> ControllerParts {
     let known = Arc::clone(cloud);
-    let build: controllers::Build = Box::new(move |_| Ok(Arc::clone(&known) as Arc<dyn Provider>));
+    let build: navarch_controllers::Build =
+        Box::new(move |_| Ok(Arc::clone(&known) as Arc<dyn Provider>));
     let providers = Providers::built_by(build, CLUSTER.to_owned(), clock.clone());
     let metrics = Sources::new(clock.clone())
         .with(Arc::<Pushed>::default())

@@ -1,8 +1,9 @@
 use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
-
-use crate::provider::{InstanceType, Machine, Order, Provider, ProviderError, Termination, labels};
+use navarch_provider::{
+    InstanceType, Machine, Order, Provider, ProviderError, Termination, labels,
+};
 
 /// A cloud that shows what it has and is asked for nothing else: what a listing costs to fetch is the provider's
 /// affair, so each is made before the pass that takes it.

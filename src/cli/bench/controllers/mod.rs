@@ -18,7 +18,7 @@ mod spec;
 use clap::Args;
 
 use self::fleet::BenchFleet;
-use crate::cli::{failure::Failure, invocation::Invocation, output::message};
+use crate::{failure::Failure, invocation::Invocation, output::message};
 
 /// Passes before the first that counts: they write down what there is to decide in a new fleet.
 const WARM_UP: usize = 3;

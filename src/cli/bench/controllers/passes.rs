@@ -5,7 +5,7 @@ use navarch_host::Clock;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::{costs::Costs, fleet::BenchFleet};
-use crate::cli::failure::Failure;
+use crate::failure::Failure;
 
 /// Between two passes: longer than any of their periods and than a node's time-out, so that each pass looks at
 /// all there is.

@@ -1,7 +1,6 @@
 use navarch_fleet::{LogTime, NodeHistory, RememberedEvent};
+use navarch_health::Policy;
 use navarch_proto::api::{HealthEvent, HealthEventType};
-
-use crate::health::Policy;
 
 /// A way to make a policy slow.
 pub(super) struct Attack {

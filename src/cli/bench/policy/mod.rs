@@ -15,7 +15,7 @@ use clap::Args;
 use navarch_fleet::NodeHistory;
 
 use self::timing::Timing;
-use crate::cli::{
+use crate::{
     duration,
     failure::Failure,
     invocation::Invocation,

@@ -1,17 +1,15 @@
 use std::{hint::black_box, time::Duration};
 
 use navarch_fleet::{LogTime, NodeHistory};
+use navarch_health::{Past, Policy};
 use navarch_host::Clock;
 use navarch_proto::api::{HealthEvent, ReportHealthRequest};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::{
-    cli::{
-        failure::Failure,
-        output::{Cell, Column, Format, Printer, render},
-    },
-    health::{Past, Policy},
+    failure::Failure,
+    output::{Cell, Column, Format, Printer, render},
 };
 
 /// Evaluations of one sample at least: below it the clock's own steps show.

@@ -13,9 +13,9 @@ use navarch_proto::{
         UncordonNode, autoscaling::Strategy, proposal::Kind,
     },
 };
+use navarch_store::Author;
 
 use self::scene::{BEAT, BEAT_MS, Scene};
-use crate::store::Author;
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3_600;

@@ -9,29 +9,29 @@ use std::{
 use navarch_cluster::ReplicaId;
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, FakeClock, SystemSpawner};
+use navarch_notify::Observers;
 use navarch_proto::{
     api::{FleetEvent, GpuMetrics, NodeMetadata, NodeMetrics, RegisterNodeRequest},
     fleet::{ApplyFleetSpec, ClearLost, FleetSpec, RegisterNode, proposal::Kind},
 };
-use tokio_util::sync::CancellationToken;
-
-use crate::{
-    controllers::{self, ControllerParts, Providers, testing::workloads::ScriptedWorkloads},
+use navarch_provider::{
+    Machine, Provider,
+    fake::{AgentBooter, AgentHandle, CloudOptions, FakeProvider},
+    labels,
+};
+use navarch_scaling::{
+    Autoscalers,
+    metrics_source::{Heartbeats, Sources},
+};
+use navarch_store::{
+    Author, Committed, FleetStore, ProposeError,
     leader::{Leader, LeaderParts, Reports},
     liveness::Liveness,
-    metrics_source::{Heartbeats, Sources},
-    notify::Observers,
-    provider::{
-        Machine, Provider,
-        fake::{AgentBooter, AgentHandle, CloudOptions, FakeProvider},
-        labels,
-    },
-    scaling::Autoscalers,
-    store::{
-        Author, Committed, FleetStore, ProposeError,
-        testing::{START_MS, TestGroup, propose},
-    },
+    testing::{START_MS, TestGroup, propose},
 };
+use tokio_util::sync::CancellationToken;
+
+use crate::{ControllerParts, Providers, testing::workloads::ScriptedWorkloads};
 
 /// How often agents beat.
 pub(super) const BEAT: Duration = Duration::from_millis(BEAT_MS);
@@ -93,7 +93,7 @@ impl Scene {
         let stop = CancellationToken::new();
         for (id, replica) in (1..).zip(&*replicas) {
             let cloud = Arc::clone(&cloud);
-            let build: controllers::Build = Box::new(move |_| Ok(Arc::clone(&cloud)));
+            let build: crate::Build = Box::new(move |_| Ok(Arc::clone(&cloud)));
             let (id_of_cluster, clock) = ("cluster-1".to_owned(), group.clock.clone());
             let providers = Arc::new(Providers::built_by(build, id_of_cluster, clock));
             let liveness = Arc::clone(&replica.liveness);
@@ -110,7 +110,7 @@ impl Scene {
             let parts = LeaderParts {
                 ledger: replica.store.clone(),
                 liveness,
-                controllers: Arc::new(move || controllers::all(&parts)),
+                controllers: Arc::new(move || crate::all(&parts)),
                 reports: replica.reports.clone(),
                 spawner: Arc::clone(&spawner),
                 name: format!("r{id}"),

@@ -19,10 +19,6 @@ const RIGHTS: &str = "/apis/rbac.authorization.k8s.io/v1";
 const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
 const LOOPBACK: &str = "127.0.0.1";
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
-}
-
 fn free_port() -> u16 {
     TcpListener::bind((LOOPBACK, 0)).unwrap().local_addr().unwrap().port()
 }
@@ -37,7 +33,7 @@ pub(crate) struct Programs {
 impl Programs {
     /// The error says why the test is skipped.
     pub(crate) fn find() -> Result<Self, String> {
-        let peers = root().join("target/peers");
+        let peers = navarch_testing::workspace_path("target/peers");
         let servers = peers.join("kubernetes/bin");
         let programs = Self {
             etcd: peers.join("bin/etcd"),
@@ -104,7 +100,9 @@ impl Cluster {
 
     /// Applies `scheduler.yaml`.
     pub(crate) async fn apply_manifest(&self) {
-        let manifest = fs::read_to_string(root().join("deploy/kubernetes/scheduler.yaml")).unwrap();
+        let manifest =
+            fs::read_to_string(navarch_testing::workspace_path("deploy/kubernetes/scheduler.yaml"))
+                .unwrap();
         for object in manifest.split("\n---\n") {
             let path = match object.lines().find_map(|line| line.strip_prefix("kind: ")).unwrap() {
                 "ServiceAccount" => ACCOUNTS.to_owned(),

@@ -1,0 +1,11 @@
+//! Routes a call to its handler, on this replica or on the leader.
+
+pub(crate) mod dispatcher;
+pub(crate) mod forward_to_leader;
+pub(crate) mod frame;
+pub(crate) mod grpc_timeout;
+pub(crate) mod handler;
+pub(crate) mod hint;
+pub(crate) mod propose_at_leader;
+pub(crate) mod relay;
+pub(crate) mod routes;

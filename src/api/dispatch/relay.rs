@@ -1,0 +1,205 @@
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use navarch_cluster::{RelayHandler, ReplicaId};
+use navarch_fleet::LogTime;
+use navarch_proto::{
+    frame,
+    peer::{Effect, RelayedAnswer, RelayedCall},
+};
+use navarch_store::LeadershipState;
+use prost::Message as _;
+use tonic::{Code, Status};
+
+use super::{
+    handler::{Handled, Handler},
+    routes::{self, RouteTarget},
+};
+use crate::{
+    auth::{denied_calls, principal::Principal},
+    call::{Api, Call, CallContext, Consistency},
+    cluster::administration,
+    deliveries,
+    errors::take_effect,
+};
+
+/// The leader's end of relayed calls: they arrive on the peer port, admitted by the replica that relays
+/// them, and meet the same handlers as a call from outside.
+#[derive(Default)]
+pub struct RelayedCalls {
+    /// Set once the API exists, which needs the replica that this is a part of.
+    ready: OnceLock<Arc<Api>>,
+}
+
+impl RelayedCalls {
+    /// Opens for calls; before that they are refused as not carried out.
+    pub fn connect(&self, api: Arc<Api>) {
+        // A second call would mean a second composition root; the first stays.
+        let _ = self.ready.set(api);
+    }
+
+    async fn carry_out(&self, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
+        let Some(api) = self.ready.get() else {
+            return not_carried_out("this replica is starting");
+        };
+        if call.path == deliveries::PATH {
+            return mark_delivered(api, call.frame, timeout).await;
+        }
+        if call.path == administration::PATH {
+            return record_administration(api, call, timeout).await;
+        }
+        if call.path == denied_calls::PATH {
+            return record_refusals(api, call, timeout).await;
+        }
+        let route = routes::find(&call.path).filter(|route| route.place != RouteTarget::Here);
+        let Some((route, Handler::Unary(handler))) = route.map(|route| (route, route.handler))
+        else {
+            return not_relayed(&call);
+        };
+        let deadline = api.clock().now() + timeout;
+        // One that was just elected may not know the newest tokens yet.
+        if !leads(api, timeout).await {
+            return not_carried_out("this replica does not lead");
+        }
+        let checked = principal(api, &call).and_then(|principal| {
+            if !route.admits(&principal) {
+                return Err(Status::permission_denied(format!(
+                    "{} may not call {} any more",
+                    principal.name(),
+                    call.path
+                )));
+            }
+            route.check_reach(&principal, &api.store, &call.frame)?;
+            Ok(principal)
+        });
+        let context = match checked {
+            Ok(principal) => CallContext { deadline, ..context(api, principal, &call, timeout) },
+            Err(status) => return failed(status),
+        };
+        match handler(Call { api: Arc::clone(api), context }, call.frame).await {
+            Ok(Handled { frame, index }) => {
+                RelayedAnswer { frame, applied_index: index, ..RelayedAnswer::default() }
+            }
+            Err(status) => failed(status),
+        }
+    }
+}
+
+#[async_trait]
+impl RelayHandler for RelayedCalls {
+    async fn relayed(&self, _from: ReplicaId, body: Bytes, timeout: Duration) -> Bytes {
+        let answer = match RelayedCall::decode(body) {
+            Ok(call) => self.carry_out(call, timeout).await,
+            Err(error) => failed(Status::internal(format!("a relayed call: {error}"))),
+        };
+        Bytes::from(answer.encode_to_vec())
+    }
+}
+
+/// Notes what another replica handed to an agent.
+async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAnswer {
+    let mark = match frame::decode(frame) {
+        Ok(mark) => mark,
+        Err(problem) => return failed(Status::internal(format!("a delivery: {problem}"))),
+    };
+    match deliveries::propose(&api.store, mark, timeout).await {
+        Ok(()) => RelayedAnswer::default(),
+        Err(status) => failed(status),
+    }
+}
+
+/// Notes that calls were refused at another replica.
+async fn record_refusals(api: &Api, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
+    let record = match frame::decode(call.frame) {
+        Ok(record) => record,
+        Err(problem) => return failed(Status::internal(format!("refusals: {problem}"))),
+    };
+    match denied_calls::propose(&api.store, record, timeout).await {
+        Ok(()) => RelayedAnswer::default(),
+        Err(problem) => not_carried_out(&problem),
+    }
+}
+
+/// Notes what somebody did to the group at another replica.
+async fn record_administration(
+    api: &Arc<Api>,
+    call: RelayedCall,
+    timeout: Duration,
+) -> RelayedAnswer {
+    let record = match frame::decode(call.frame.clone()) {
+        Ok(record) => record,
+        Err(problem) => return failed(Status::internal(format!("an administration: {problem}"))),
+    };
+    let told = async {
+        let context = context(api, principal(api, &call)?, &call, timeout);
+        administration::propose(&Call { api: Arc::clone(api), context }, record).await
+    };
+    told.await.map_or_else(failed, |()| RelayedAnswer::default())
+}
+
+/// Whoever the replica that relays a call has admitted, unless that is over since.
+fn principal(api: &Api, call: &RelayedCall) -> Result<Principal, Status> {
+    let fleet = || (api.store.view().fleet, LogTime::from_ms(api.store.log_time_ms()));
+    let principal = Principal::relayed(&call.principal, fleet);
+    principal.map(|principal| principal.by_old_secret(call.by_old_secret)).ok_or_else(|| {
+        Status::unauthenticated(format!(
+            "{:?} is admitted no more: its token was revoked, or has expired",
+            call.principal
+        ))
+    })
+}
+
+/// What a relayed call is carried out with.
+fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duration) -> CallContext {
+    CallContext {
+        principal,
+        origin: call.origin.parse().ok(),
+        request_id: call.request_id.as_str().into(),
+        deadline: api.clock().now() + timeout,
+        consistency: Consistency::Linearizable,
+        may_be_retry: call.may_be_retry,
+        knows_one_replica: call.knows_one_replica,
+    }
+}
+
+/// Whether this replica leads, after waiting for a session that is just opening.
+async fn leads(api: &Api, timeout: Duration) -> bool {
+    let mut leadership_states = api.store.leadership_states();
+    let leadership = api.replica().leadership();
+    // Raft knows of a new leader a little before its session does.
+    let opening = |leadership_state: &LeadershipState| match leadership_state {
+        LeadershipState::Leading { .. } => false,
+        LeadershipState::Opening => true,
+        LeadershipState::Following => leadership.borrow().is_elected(),
+    };
+    let settled = leadership_states.wait_for(|leadership_state| !opening(leadership_state));
+    let settled = api.clock().timeout(timeout, settled).await;
+    matches!(settled, Ok(Ok(leadership_state)) if leadership_state.session().is_some())
+}
+
+fn not_relayed(call: &RelayedCall) -> RelayedAnswer {
+    failed(Status::internal(format!("{} is not relayed", call.path)))
+}
+
+fn not_carried_out(reason: &str) -> RelayedAnswer {
+    RelayedAnswer {
+        code: Code::Unavailable.into(),
+        message: reason.to_owned(),
+        effect: Effect::None.into(),
+        ..RelayedAnswer::default()
+    }
+}
+
+fn failed(mut status: Status) -> RelayedAnswer {
+    RelayedAnswer {
+        effect: take_effect(&mut status).into(),
+        code: status.code().into(),
+        message: status.message().to_owned(),
+        details: Bytes::copy_from_slice(status.details()),
+        ..RelayedAnswer::default()
+    }
+}

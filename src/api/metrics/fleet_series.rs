@@ -1,0 +1,129 @@
+//! Series of money, of what holds purchases up, and of what runs out. Those of the fleet come from the leader alone, like the others.
+
+use std::{collections::BTreeMap, sync::atomic::AtomicU64};
+
+use navarch_fleet::{LogTime, dollars};
+use navarch_store::View;
+use prometheus_client::{
+    encoding::EncodeLabelSet,
+    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    registry::Registry,
+};
+
+use super::{disk, pool_history::busy};
+use crate::call::Api;
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Pool {
+    pool: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Held {
+    pool: String,
+    kind: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Call {
+    provider: String,
+    result: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Breaker {
+    scope: String,
+    name: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct Port {
+    port: &'static str,
+}
+
+type Real<L> = Family<L, Gauge<f64, AtomicU64>>;
+
+/// What each replica knows of itself.
+pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
+    if let Some(space) = disk::space(api) {
+        let sizes = [
+            ("disk_free_bytes", "Free space on the disk of the data directory", space.free_bytes),
+            ("disk_size_bytes", "Size of the disk of the data directory", space.size_bytes),
+        ];
+        for (name, help, bytes) in sizes {
+            let gauge = Gauge::<i64>::default();
+            gauge.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+            registry.register(name, help, gauge);
+        }
+    }
+    let ends = Family::<Port, Gauge>::default();
+    for (port, at_s) in api.certificate_ends() {
+        ends.get_or_create(&Port { port }).set(at_s);
+    }
+    let help = "When the certificate of a port ends, in seconds since the Unix epoch";
+    registry.register("certificate_expiry_timestamp_seconds", help, ends);
+    let calls = Family::<Call, Counter>::default();
+    for ((provider, result), count) in api.provider_calls.all() {
+        calls.get_or_create(&Call { provider, result }).inc_by(count);
+    }
+    let help = "Calls to providers by how they ended, since this replica started";
+    registry.register("provider_calls", help, calls);
+}
+
+/// What the leader tells of the fleet.
+pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: LogTime) {
+    money(registry, view, now);
+    let utilization = Real::<Pool>::default();
+    let held = Family::<Held, Gauge>::default();
+    for pool in view.fleet.pools() {
+        let name = pool.name.to_string();
+        if let Some(busy) = busy(api, &name) {
+            utilization.get_or_create(&Pool { pool: name.clone() }).set(f64::from(busy) / 100.0);
+        }
+        if !pool.held_reason.is_empty() {
+            held.get_or_create(&Held { pool: name, kind: kind(&pool.held_reason) }).set(1);
+        }
+    }
+    registry.register("pool_utilization_ratio", "Mean use of a pool's GPUs, 0 to 1", utilization);
+    registry.register("pool_purchases_held", "1 while nothing is bought for a pool, and why", held);
+    let overridden = Family::<Breaker, Gauge>::default();
+    for (key, _) in view.fleet.breakers().filter(|(_, breaker)| breaker.force(now).is_some()) {
+        let labels = Breaker { scope: key.scope.as_str().to_owned(), name: key.name.to_string() };
+        overridden.get_or_create(&labels).set(1);
+    }
+    let help = "1 while an operator decides in a breaker's place";
+    registry.register("breaker_overridden", help, overridden);
+}
+
+fn money(registry: &mut Registry, view: &View, now: LogTime) {
+    let an_hour = Real::<Pool>::default();
+    for instance in view.fleet.billed_instances() {
+        let labels = Pool { pool: instance.pool.to_string() };
+        an_hour.get_or_create(&labels).inc_by(instance.price_per_hour);
+    }
+    let help =
+        "What a pool's machines cost an hour, in US dollars, as far as their prices are known";
+    registry.register("pool_cost_dollars_per_hour", help, an_hour);
+    let mut sums = BTreeMap::<String, u64>::new();
+    for (key, nano_dollars) in view.fleet.spending((0, u32::MAX), now) {
+        let sum = sums.entry(key.pool.to_string()).or_default();
+        *sum = sum.saturating_add(nano_dollars);
+    }
+    let spent = Family::<Pool, Counter<f64, AtomicU64>>::default();
+    for (pool, nano_dollars) in sums {
+        spent.get_or_create(&Pool { pool }).inc_by(dollars(nano_dollars));
+    }
+    let help = "What a pool's machines have cost within 13 months, in US dollars";
+    registry.register("pool_spent_dollars", help, spent);
+}
+
+/// The reason is for people; this is its kind. By the words that errors of providers begin with.
+fn kind(reason: &str) -> &'static str {
+    let kinds = [
+        ("no capacity", "capacity"),
+        ("quota exceeded", "quota"),
+        ("refused:", "unauthorized"),
+        ("its budget", "budget"),
+    ];
+    kinds.iter().find(|(words, _)| reason.contains(words)).map_or("other", |(_, kind)| kind)
+}

@@ -1,0 +1,318 @@
+//! How many replicas may still fail. The web UI, the CLI and the metrics all compute it here, from
+//! the response of `ListReplicas`.
+
+use std::{fmt, time::Duration};
+
+use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
+
+/// The contact limit for responses of releases up to 0.2.0, which contain no states.
+const DEFAULT_CONTACT_LIMIT: Duration = Duration::from_secs(2);
+/// A replica may lack this many committed entries and still count as live. The promotion of a
+/// learner waits for the same distance.
+const MAX_MISSING_ENTRIES: u64 = 256;
+
+/// The state of one replica, as `ReplicaInfo.state` names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReplicaState {
+    /// It leads, or it answers the leader and has nearly all committed entries.
+    Live,
+    /// It answers, but cannot acknowledge a write until it has caught up.
+    Behind,
+    /// It has not answered the leader within the contact limit.
+    Unreachable,
+    /// The reporting replica has no evidence: it does not lead, or it was just elected.
+    Unknown,
+}
+
+impl ReplicaState {
+    /// Returns the reported state. A name that a later release adds is read as unknown.
+    pub fn of(replica: &ReplicaInfo) -> Self {
+        let known = [Self::Live, Self::Behind, Self::Unreachable];
+        known.into_iter().find(|state| state.as_str() == replica.state).unwrap_or(Self::Unknown)
+    }
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Live => "live",
+            Self::Behind => "behind",
+            Self::Unreachable => "unreachable",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// Whether the reporting replica knows how far this replica's log reaches. If it does not,
+/// `applied_index` and `lag` are placeholders, and must not be shown.
+pub fn has_progress(replica: &ReplicaInfo) -> bool {
+    replica.applied_index > 0
+}
+
+/// Returns how many entries the replica lacks, if that is known.
+pub fn known_lag(replica: &ReplicaInfo) -> Option<u64> {
+    let is_known = has_progress(replica) && ReplicaState::of(replica) != ReplicaState::Unknown;
+    is_known.then_some(replica.lag)
+}
+
+/// Whether the replica has never answered this leader. Its last contact then counts from the
+/// election, and is only a lower bound.
+pub fn never_answered(replica: &ReplicaInfo) -> bool {
+    ReplicaState::of(replica) == ReplicaState::Unreachable && !has_progress(replica)
+}
+
+/// Sets the state of each replica that has none.
+pub(crate) fn set_states(group: &mut ListReplicasResponse, contact_limit: Duration) {
+    // The distance is measured from the commit index, so that writes in flight do not count.
+    let voters = group.replicas.iter().filter(|replica| replica.voter);
+    let mut indexes: Vec<u64> = voters.map(|replica| replica.applied_index).collect();
+    indexes.sort_unstable_by(|one, other| other.cmp(one));
+    let committed = indexes.get(indexes.len() / 2).copied().unwrap_or(0);
+    for replica in group.replicas.iter_mut().filter(|replica| replica.state.is_empty()) {
+        let missing = committed.saturating_sub(replica.applied_index);
+        let state = match replica.last_contact_ms.map(Duration::from_millis) {
+            _ if replica.id == group.leader_id => ReplicaState::Live,
+            Some(ago) if ago > contact_limit => ReplicaState::Unreachable,
+            Some(_) if missing > MAX_MISSING_ENTRIES => ReplicaState::Behind,
+            Some(_) if has_progress(replica) => ReplicaState::Live,
+            Some(_) | None => ReplicaState::Unknown,
+        };
+        replica.state = state.as_str().to_owned();
+    }
+}
+
+/// Completes the response of another process, which may run a release that reports no states.
+pub fn with_states(mut group: ListReplicasResponse) -> ListReplicasResponse {
+    set_states(&mut group, DEFAULT_CONTACT_LIMIT);
+    group
+}
+
+/// What follows from the states of the voters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outlook {
+    /// Writes continue without a pause if this many more voters fail.
+    Tolerates(usize),
+    /// The reporting replica leads or has led, and cannot reach a majority of the voters.
+    NoMajority,
+    /// The reporting replica knows no leader. It may itself be cut off from a working group.
+    NoLeader,
+    /// There is a leader, but the state of a voter is not known.
+    Unknown,
+}
+
+/// The voters of a group by state. Learners do not count.
+#[derive(Clone, Copy, Debug)]
+pub struct Redundancy<'a> {
+    group: &'a ListReplicasResponse,
+}
+
+impl<'a> Redundancy<'a> {
+    /// The states in `group` must be set.
+    pub fn of(group: &'a ListReplicasResponse) -> Self {
+        Self { group }
+    }
+
+    pub fn voters(self) -> usize {
+        self.group.replicas.iter().filter(|replica| replica.voter).count()
+    }
+
+    /// Returns the size of a majority.
+    pub fn needed(self) -> usize {
+        self.voters() / 2 + 1
+    }
+
+    /// Returns how many voters are live, the leader included. Only the leader knows that.
+    pub(crate) fn live(self) -> Option<usize> {
+        self.is_from_leader().then(|| self.names(ReplicaState::Live).len())
+    }
+
+    /// Returns how many voters answer the leader, up to date or not.
+    pub fn reachable(self) -> Option<usize> {
+        Some(self.live()? + self.names(ReplicaState::Behind).len())
+    }
+
+    /// Whether every voter is known to be live.
+    pub fn is_complete(self) -> bool {
+        self.live() == Some(self.voters())
+    }
+
+    /// Whether a voter is not live, and the group may not survive another failure.
+    pub fn is_critical(self) -> bool {
+        let outlook = self.outlook();
+        !self.is_complete()
+            && matches!(outlook, Outlook::Tolerates(0) | Outlook::NoMajority | Outlook::NoLeader)
+    }
+
+    pub fn outlook(self) -> Outlook {
+        let unreachable = self.names(ReplicaState::Unreachable).len();
+        match self.live() {
+            _ if unreachable > 0 && self.voters() - unreachable < self.needed() => {
+                Outlook::NoMajority
+            }
+            None if self.group.leader_id == 0 => Outlook::NoLeader,
+            Some(live) if self.names(ReplicaState::Unknown).is_empty() => {
+                Outlook::Tolerates(live.saturating_sub(self.needed()))
+            }
+            Some(_) | None => Outlook::Unknown,
+        }
+    }
+
+    /// Returns the names of the voters in `state`.
+    fn names(self, state: ReplicaState) -> Vec<&'a str> {
+        let replicas = self.group.replicas.iter();
+        let matching = replicas.filter(|one| one.voter && ReplicaState::of(one) == state);
+        matching.map(|replica| replica.name.as_str()).collect()
+    }
+
+    fn is_from_leader(self) -> bool {
+        self.group.leader_id != 0 && self.group.answered_by == self.group.leader_id
+    }
+
+    fn name(self, id: u64) -> &'a str {
+        let replica = self.group.replicas.iter().find(|replica| replica.id == id);
+        replica.map_or("this replica", |replica| &replica.name)
+    }
+
+    /// Returns a clause such as `r2 and r3 are unreachable`, if any voter is in `state`.
+    fn clause(self, state: ReplicaState, (singular, plural): (&str, &str)) -> Option<String> {
+        match self.names(state).as_slice() {
+            [] => None,
+            [name] => Some(format!("{name} {singular}")),
+            [others @ .., last] => Some(format!("{} and {last} {plural}", others.join(", "))),
+        }
+    }
+
+    fn conclusion(self) -> String {
+        let has_learners = self.voters() < self.group.replicas.len();
+        let noun = if has_learners { "voter" } else { "replica" };
+        let further = if self.is_complete() { "" } else { "further " };
+        let reporter = self.name(self.group.answered_by);
+        match self.outlook() {
+            Outlook::Tolerates(0) => format!("no {further}{noun} may fail"),
+            Outlook::Tolerates(1) => format!("one {further}{noun} may fail"),
+            Outlook::Tolerates(count) => format!("{count} {further}{noun}s may fail"),
+            Outlook::NoMajority => format!("{reporter} has no majority, so it accepts no writes"),
+            Outlook::NoLeader => format!("unknown, because {reporter} knows no leader"),
+            Outlook::Unknown => {
+                let verbs = ("has not answered the leader yet", "have not answered the leader yet");
+                match self.clause(ReplicaState::Unknown, verbs).filter(|_| self.is_from_leader()) {
+                    Some(clause) => format!("unknown, because {clause}"),
+                    None => format!("unknown, because {reporter} answered instead of the leader"),
+                }
+            }
+        }
+    }
+}
+
+/// Formats one line, such as `r3 is unreachable; no further replica may fail`.
+impl fmt::Display for Redundancy<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let clauses = [
+            self.clause(ReplicaState::Unreachable, ("is unreachable", "are unreachable")),
+            self.clause(ReplicaState::Behind, ("is far behind", "are far behind")),
+            Some(self.conclusion()),
+        ];
+        formatter.write_str(&clauses.into_iter().flatten().collect::<Vec<_>>().join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A replica's last contact in milliseconds, and its last known entry.
+    type Progress = (Option<u64>, u64);
+
+    const LEADER: Progress = (None, 9_000);
+    const UP: Progress = (Some(80), 9_000);
+    const DOWN: Progress = (Some(60_000), 8_990);
+    const NEVER_ANSWERED: Progress = (Some(60_000), 0);
+    const NO_DATA: Progress = (None, 0);
+    const BEHIND: Progress = (Some(80), 2_000);
+
+    /// Returns the response of the leader r1, without states.
+    fn group(voters: &[Progress], learners: &[Progress]) -> ListReplicasResponse {
+        let all = voters.iter().map(|one| (true, one));
+        let all = all.chain(learners.iter().map(|one| (false, one)));
+        let replicas = (1..).zip(all).map(|(id, (voter, progress))| ReplicaInfo {
+            id,
+            name: format!("r{id}"),
+            voter,
+            last_contact_ms: progress.0,
+            applied_index: progress.1,
+            ..ReplicaInfo::default()
+        });
+        let replicas = replicas.collect();
+        ListReplicasResponse { replicas, leader_id: 1, answered_by: 1, ..Default::default() }
+    }
+
+    fn line(group: ListReplicasResponse) -> String {
+        Redundancy::of(&with_states(group)).to_string()
+    }
+
+    #[test]
+    fn only_live_voters_count() {
+        let table: [(&[Progress], &str); 11] = [
+            (&[LEADER], "no replica may fail"),
+            (&[LEADER, UP], "no replica may fail"),
+            (&[LEADER, DOWN], "r2 is unreachable; r1 has no majority, so it accepts no writes"),
+            (&[LEADER, UP, UP], "one replica may fail"),
+            (&[LEADER, UP, DOWN], "r3 is unreachable; no further replica may fail"),
+            (&[LEADER, UP, NEVER_ANSWERED], "r3 is unreachable; no further replica may fail"),
+            (&[LEADER, UP, BEHIND], "r3 is far behind; no further replica may fail"),
+            (&[LEADER, UP, UP, DOWN], "r4 is unreachable; no further replica may fail"),
+            (&[LEADER, UP, UP, UP, UP], "2 replicas may fail"),
+            (&[LEADER, UP, UP, UP, DOWN], "r5 is unreachable; one further replica may fail"),
+            (
+                &[LEADER, UP, UP, DOWN, DOWN],
+                "r4 and r5 are unreachable; no further replica may fail",
+            ),
+        ];
+        for (voters, expected) in table {
+            assert_eq!(line(group(voters, &[])), expected, "{voters:?}");
+        }
+    }
+
+    #[test]
+    fn learners_neither_add_nor_remove_redundancy() {
+        assert_eq!(line(group(&[LEADER], &[UP, UP])), "no voter may fail");
+        assert_eq!(line(group(&[LEADER, UP, UP], &[DOWN])), "one voter may fail");
+        let expected = "r3 is unreachable; no further voter may fail";
+        assert_eq!(line(group(&[LEADER, UP, DOWN], &[UP])), expected);
+    }
+
+    #[test]
+    fn writes_in_flight_do_not_make_followers_behind() {
+        assert_eq!(line(group(&[(None, 12_000), UP, UP], &[])), "one replica may fail");
+    }
+
+    #[test]
+    fn voter_that_is_behind_still_belongs_to_the_majority() {
+        let expected = "r3 is unreachable; r2 is far behind; no further replica may fail";
+        assert_eq!(line(group(&[LEADER, BEHIND, DOWN], &[])), expected);
+    }
+
+    #[test]
+    fn new_leader_does_not_count_a_voter_that_has_not_answered() {
+        let expected = "unknown, because r3 has not answered the leader yet";
+        assert_eq!(line(group(&[LEADER, UP, NO_DATA], &[])), expected);
+        // A leader of 0.2.0 reports its last contact with its predecessor for such a voter.
+        let short_log = [(None, 20), (Some(80), 20), (Some(700), 0)];
+        assert_eq!(line(group(&short_log, &[])), expected);
+    }
+
+    #[test]
+    fn follower_claims_neither_redundancy_nor_a_lost_majority() {
+        let mut seen = group(&[NO_DATA, (None, 9_000), NO_DATA], &[]);
+        seen.answered_by = 2;
+        assert_eq!(line(seen.clone()), "unknown, because r2 answered instead of the leader");
+        seen.leader_id = 0;
+        assert_eq!(line(seen.clone()), "unknown, because r2 knows no leader");
+        assert_eq!(Redundancy::of(&with_states(seen)).reachable(), None);
+    }
+
+    #[test]
+    fn states_of_a_leader_with_long_heartbeat_intervals_are_kept() {
+        let mut slow = group(&[LEADER, (Some(4_000), 9_000), DOWN], &[]);
+        set_states(&mut slow, Duration::from_secs(20));
+        assert_eq!(line(slow), "r3 is unreachable; no further replica may fail");
+    }
+}

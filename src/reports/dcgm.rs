@@ -1,0 +1,263 @@
+//! Interprets the messages of DCGM's health watches. DCGM also reports "Failure" for an application's error and for a link that
+//! was never connected, so the message decides and the result alone does not.
+//!
+//! Sources: NVIDIA/DCGM 3.3.1 to 4.6.0. `dcgmlib/dcgm_errors.h` has the messages, `modules/health/DcgmHealthWatch.cpp` decides
+//! when each is used, and `dcgmi/Health.cpp` joins and wraps them.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
+
+/// The metric with DCGM's own result. Agents of 0.2.0 do not set it.
+const RESULT: &str = "dcgm_result";
+/// The metric that policies act on: `failure` only for a recognized hardware failure, otherwise `warning`.
+const HEALTH: &str = "dcgm_health";
+/// Limits the work that one event of a 0.2.0 agent causes on a replica. DCGM lists at most nine XIDs for one system.
+const MAX_UPGRADED: usize = 16;
+/// Agents truncate messages to this many bytes.
+const MAX_MESSAGE: usize = 4 << 10;
+
+/// The first words of DCGM's messages. In these patterns, `#` matches a number and `*` matches any word.
+const OPENINGS: [&str; 11] = [
+    "Detected",
+    "GPU #",
+    "GPU had",
+    "A pending",
+    "A corrupt",
+    "An excess",
+    "Found #",
+    "There were",
+    "Cannot reliably",
+    "# or more retired",
+    "# # * NvLink errors found",
+];
+
+/// Messages that DCGM uses for one XID only, and that lack its number before 4.6.
+const XID_PHRASES: [(&str, u32); 4] = [
+    ("fallen off the bus", 79),
+    ("uncontained error", 95),
+    ("had a contained error", 94),
+    ("thermal violations totaling", 62),
+];
+
+/// Messages that are evidence of a hardware failure.
+const FAILURE_PHRASES: [&str; 13] = [
+    "double bit ECC",
+    "or more retired pages",
+    "retired pages due to DBEs",
+    "row remapping failed",
+    "faulty memory elements",
+    "corrupt InfoROM",
+    "requires a reset to recover",
+    "reduced capacity due to a fault",
+    "NVLink should be 0",
+    "NvLink errors found",
+    "exceeds minimum threshold",
+    "Route Unhealthy",
+    "Fabric State is Failed",
+];
+
+/// What a message means.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Problem {
+    /// A failure for which the driver requests a reboot.
+    RebootRequired,
+    /// A hardware failure.
+    Failure,
+    /// An XID, which the health policy evaluates like one from any other source.
+    Xid(u32),
+    /// NVLinks that are down. This is a failure only for a link that was up before.
+    LinksDown(BTreeSet<u32>),
+    /// A warning, or a message that is not recognized.
+    Warning,
+}
+
+/// One problem of one GPU.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Incident {
+    pub gpu: i32,
+    /// The health system as `dcgmi` names it, such as `Memory system`.
+    pub system: String,
+    /// DCGM's result for the whole system, in lowercase.
+    pub result: String,
+    pub problem: Problem,
+    pub text: String,
+}
+
+impl Incident {
+    /// Returns the problems in the text that `dcgmi` prints for one system of a GPU.
+    pub fn parse(gpu: i32, system: &str, result: &str, text: &str) -> Vec<Self> {
+        let mut problems: BTreeMap<Problem, Vec<&str>> = BTreeMap::new();
+        let mut links = BTreeSet::new();
+        for message in split(text) {
+            match classify(message, result == "failure") {
+                Some(Problem::LinksDown(down)) => links.extend(down),
+                Some(problem) => problems.entry(problem).or_default().push(message),
+                None => {}
+            }
+        }
+        let incident = |problem, text| {
+            let (system, result) = (system.to_owned(), result.to_owned());
+            Self { gpu, system, result, problem, text }
+        };
+        let down = (!links.is_empty()).then(|| {
+            let text = format!("NVLinks are down: {}", list(&links));
+            incident(Problem::LinksDown(links), text)
+        });
+        let others = problems.into_iter().map(|(problem, mut messages)| {
+            messages.dedup();
+            incident(problem, messages.join(", "))
+        });
+        others.chain(down).collect()
+    }
+
+    /// Returns the event, without a time. Replicas of 0.2.0 take a node out of service only for `dcgm_health: failure` or a
+    /// fatal XID, so they reach the same decision as later ones.
+    pub fn event(&self) -> HealthEvent {
+        let (mut kind, mut system) = kind_of(&self.system);
+        let mut message = format!("DCGM: {}: {}", self.system, self.text);
+        let mut metrics = HashMap::from([(RESULT.to_owned(), self.result.clone())]);
+        let mut set = |name: &str, value: &str| metrics.insert(name.to_owned(), value.to_owned());
+        match self.problem {
+            Problem::Xid(code) => {
+                (kind, system) = (HealthEventType::Xid, HealthWatchSystem::Driver);
+                message = format!("XID {code}: reported by DCGM: {}", self.text);
+                set("xid_code", &code.to_string())
+            }
+            Problem::RebootRequired => {
+                // This is NVML_GPU_RECOVERY_ACTION_NODE_REBOOT.
+                set("recovery_action", "2");
+                set(HEALTH, "failure")
+            }
+            Problem::Failure => set(HEALTH, "failure"),
+            Problem::LinksDown(_) | Problem::Warning => set(HEALTH, "warning"),
+        };
+        HealthEvent {
+            gpu_index: self.gpu,
+            event_type: kind.into(),
+            system: system.into(),
+            metrics,
+            message,
+            ..HealthEvent::default()
+        }
+    }
+}
+
+/// Converts the DCGM event of a 0.2.0 agent, which holds the raw text of a whole system, into the events of a current agent.
+/// Returns `None` for any other event. A link that is down is only a warning here, because that agent does not know whether
+/// the link was ever up.
+pub fn upgrade_dcgm_event(event: &HealthEvent) -> Option<Vec<HealthEvent>> {
+    let result = event.metrics.get(HEALTH).filter(|_| !event.metrics.contains_key(RESULT))?;
+    let message = &event.message[..event.message.floor_char_boundary(MAX_MESSAGE)];
+    let (system, text) = message.strip_prefix("DCGM: ")?.split_once(": ")?;
+    let incidents = Incident::parse(event.gpu_index, system, result, text);
+    let upgraded = incidents.iter().take(MAX_UPGRADED).enumerate().map(|(number, incident)| {
+        let event_id = match number == 0 || event.event_id.is_empty() {
+            true => event.event_id.clone(),
+            false => format!("{}/{number}", event.event_id),
+        };
+        let (timestamp, gpu_uuid) = (event.timestamp, event.gpu_uuid.clone());
+        HealthEvent { timestamp, gpu_uuid, event_id, ..incident.event() }
+    });
+    Some(upgraded.collect())
+}
+
+/// Formats link numbers as `0, 1, 5`.
+pub fn list(links: &BTreeSet<u32>) -> String {
+    links.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns `None` for a message that is not about the health of this machine.
+fn classify(message: &str, is_failure: bool) -> Option<Problem> {
+    let words: Vec<&str> = words(message).into_iter().map(|(_, word)| word).collect();
+    let find = |pattern: &str| {
+        (0..words.len()).find(|&at| starts_with(&words[at..], pattern, str::eq_ignore_ascii_case))
+    };
+    let has = |pattern: &str| find(pattern).is_some();
+    // DCGM 4.4.1 passes a string where its format expects the XID, and so prints an arbitrary large number.
+    let number = |pattern: &str| words[find(pattern)? + 1].parse::<u16>().ok().map(u32::from);
+    let by_phrase = || XID_PHRASES.iter().find(|(phrase, _)| has(phrase)).map(|(_, code)| *code);
+    if let Some(code) = number("XID #").or_else(by_phrase) {
+        return Some(Problem::Xid(code));
+    }
+    if let Some(link) = number("link # is currently down") {
+        return Some(Problem::LinksDown([link].into()));
+    }
+    if has("IMEX * status") {
+        // IMEX runs only while a job spans several machines.
+        return None;
+    }
+    Some(match is_failure {
+        true if has("OS in an inconsistent state") => Problem::RebootRequired,
+        true if FAILURE_PHRASES.into_iter().any(has) => Problem::Failure,
+        // DCGM 4.4.1 to 4.5.3 report XID 64 as a warning with these words.
+        false if has("row remapping failed") => Problem::Xid(64),
+        _ => Problem::Warning,
+    })
+}
+
+/// Splits a system's text into its messages. `dcgmi` joins them with a comma, but drops a comma or a period at which it wraps
+/// a line, so the known openings also start a message.
+fn split(text: &str) -> Vec<&str> {
+    let (offsets, words): (Vec<usize>, Vec<&str>) = words(text).into_iter().unzip();
+    let (mut messages, mut start) = (Vec::new(), 0);
+    for at in 1..words.len() {
+        let before = words[at - 1];
+        let gap = &text[offsets[at - 1] + before.len()..offsets[at]];
+        let follows_comma = gap.contains(", ") && !words[at].starts_with(char::is_lowercase);
+        // "In GPU 3" and "(triggered by XID 79: GPU 3 has ...)" continue a message.
+        let continues = gap.contains(':') || ["in", "for", "on", "the", "this"].contains(&before);
+        let opens = |opening| starts_with(&words[at..], opening, |one, other| one == other);
+        if follows_comma || (!continues && OPENINGS.into_iter().any(opens)) {
+            messages.push(text[start..offsets[at]].trim_end_matches([',', ' ']));
+            start = offsets[at];
+        }
+    }
+    messages.push(text[start..].trim_end());
+    messages
+}
+
+/// Returns the words of a text with their byte offsets.
+fn words(text: &str) -> Vec<(usize, &str)> {
+    let is_separator = |sign: char| !sign.is_alphanumeric() && sign != '_';
+    let (mut words, mut offset) = (Vec::new(), 0);
+    for piece in text.split_inclusive(is_separator) {
+        let word = piece.trim_end_matches(is_separator);
+        if !word.is_empty() {
+            words.push((offset, word));
+        }
+        offset += piece.len();
+    }
+    words
+}
+
+fn starts_with(words: &[&str], pattern: &str, equal: fn(&str, &str) -> bool) -> bool {
+    let mut words = words.iter();
+    pattern.split(' ').all(|expected| {
+        words.next().is_some_and(|word| match expected {
+            "#" => word.bytes().all(|byte| byte.is_ascii_digit()),
+            "*" => true,
+            _ => equal(word, expected),
+        })
+    })
+}
+
+fn kind_of(system: &str) -> (HealthEventType, HealthWatchSystem) {
+    use HealthEventType as Kind;
+    use HealthWatchSystem as System;
+    match system.trim_end_matches(" system") {
+        "PCIe" => (Kind::Pcie, System::Pcie),
+        "NVLINK" => (Kind::Nvlink, System::Nvlink),
+        "Memory" => (Kind::Memory, System::Mem),
+        "Thermal" => (Kind::Thermal, System::Thermal),
+        "Power" => (Kind::Power, System::Power),
+        "Driver" => (Kind::DriverError, System::Driver),
+        "InfoROM" => (Kind::DriverError, System::Inforom),
+        "SM" => (Kind::DriverError, System::Sm),
+        _ => (Kind::DriverError, System::Unknown),
+    }
+}
+
+#[cfg(test)]
+#[path = "dcgm_test.rs"]
+mod tests;

@@ -1,0 +1,74 @@
+//! The state of the GPU driver in the details of check results. Only a replica knows whether the machine should have GPUs, so the
+//! agent reports the state and the replica judges it. Replicas of earlier releases ignore the details.
+
+use std::{collections::HashMap, time::Duration};
+
+use navarch_proto::api::HealthCheckResult;
+
+/// How long a driver may take to start: after a boot, in a check of the GPUs, and before a repair begins for it.
+pub const DRIVER_GRACE: Duration = Duration::from_secs(600);
+
+const STATE: &str = "gpu_driver";
+const REASON: &str = "gpu_driver_error";
+const EXPECTED: &str = "expected_gpus";
+const BOOTING: &str = "booting";
+
+/// What an agent reports about its GPU driver.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DriverReport {
+    Running,
+    Down(DriverDown),
+}
+
+/// A driver that is not running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DriverDown {
+    pub reason: String,
+    /// Whether its library is present.
+    pub is_installed: bool,
+    /// Whether the machine booted less than [`DRIVER_GRACE`] ago.
+    pub is_booting: bool,
+    /// How many GPUs the agent itself expects; 0 if it does not know.
+    pub expected_gpus: usize,
+}
+
+impl DriverReport {
+    pub fn details(&self) -> HashMap<String, String> {
+        let Self::Down(down) = self else {
+            return [(STATE.to_owned(), "running".to_owned())].into();
+        };
+        let state = if down.is_installed { "failed" } else { "not-installed" };
+        let details = [
+            (STATE, state.to_owned()),
+            (REASON, down.reason.clone()),
+            (EXPECTED, down.expected_gpus.to_string()),
+            (BOOTING, down.is_booting.to_string()),
+        ];
+        details.map(|(key, value)| (key.to_owned(), value)).into()
+    }
+
+    /// Reads the details of a result; none for other checks, and for agents that do not report the driver's state.
+    pub fn of(result: &HealthCheckResult) -> Option<Self> {
+        let detail = |key: &str| result.details.get(key).map_or("", String::as_str);
+        let is_installed = match detail(STATE) {
+            "running" => return Some(Self::Running),
+            "failed" => true,
+            "not-installed" => false,
+            _ => return None,
+        };
+        Some(Self::Down(DriverDown {
+            reason: detail(REASON).to_owned(),
+            is_installed,
+            is_booting: detail(BOOTING) == "true",
+            expected_gpus: detail(EXPECTED).parse().unwrap_or(0),
+        }))
+    }
+}
+
+impl DriverDown {
+    /// Returns the message of a check on a machine that should have `expected` GPUs.
+    pub fn message(&self, expected: usize) -> String {
+        let booting = if self.is_booting { " yet, the machine has just booted" } else { "" };
+        format!("0 of {expected} expected GPUs found{booting}: {}", self.reason)
+    }
+}

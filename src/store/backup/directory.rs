@@ -1,0 +1,158 @@
+use std::{
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::DirBuilderExt as _,
+    path::PathBuf,
+};
+
+use futures::StreamExt as _;
+use navarch_config::BackupConfig;
+use tokio_util::sync::CancellationToken;
+
+use super::{BackupError, BackupName, Chunks, FileError, Owner, PartialFile};
+use crate::read_saved;
+
+/// Only the replica's user may read them: they hold all that the fleet's configuration does.
+const MODE: u32 = 0o600;
+const DIRECTORY_MODE: u32 = 0o700;
+/// A backup that another replica began so long ago, and that has no name yet, will never have one.
+const GIVEN_UP_MS: u64 = 24 * 3_600_000;
+
+/// The directory of backups, as one replica uses it. All of it blocks.
+#[derive(Clone, Debug)]
+pub struct BackupDirectory {
+    path: PathBuf,
+    make: bool,
+    keep: usize,
+}
+
+/// A backup that was written and read back.
+#[derive(Debug)]
+pub struct SavedFile {
+    pub path: PathBuf,
+    pub bytes: u64,
+    /// The last log index that it holds.
+    pub index: u64,
+    /// Why older files that should have gone are still there.
+    pub unpruned: Option<BackupError>,
+}
+
+impl BackupDirectory {
+    pub fn new(config: &BackupConfig) -> Self {
+        let BackupConfig { directory, make_directory, keep, .. } = config;
+        Self { path: directory.clone(), make: *make_directory, keep: *keep }
+    }
+
+    /// Saves what `chunks` brings, reads it back, gives it its name, and removes what is older than the configuration
+    /// keeps. Whatever fails, older backups stay; once `ended` is cancelled it is given up.
+    pub fn save(
+        &self,
+        name: &BackupName,
+        chunks: Chunks,
+        ended: &CancellationToken,
+    ) -> Result<SavedFile, BackupError> {
+        self.open()?;
+        let left = left_behind(self.names(BackupName::parse_temporary)?, name);
+        self.remove(left.iter().map(BackupName::temporary))?;
+        let mut file = PartialFile::create(self.path.join(name.temporary()), MODE)?;
+        futures::executor::block_on(receive(&mut file, chunks, ended))?;
+        file.sync()?;
+        let (saved, _) = read_saved(file.path()).map_err(BackupError::Damaged)?;
+        if ended.is_cancelled() {
+            return Err(BackupError::Ended);
+        }
+        let path = self.path.join(name.to_string());
+        file.link(&path)?;
+        let info = saved.info();
+        let unpruned = self.prune(name).err();
+        Ok(SavedFile { path, bytes: info.bytes, index: info.last_index, unpruned })
+    }
+
+    /// When the newest backup of `owner`'s cluster was taken that lies here and is not from the future.
+    pub fn newest_ms(&self, owner: &Owner, now_ms: u64) -> Option<u64> {
+        let names = self.names(BackupName::parse).ok()?;
+        let ours = names.iter().filter(|name| name.owner.is_of_cluster(owner));
+        ours.map(BackupName::taken_ms).filter(|&taken_ms| taken_ms <= now_ms).max()
+    }
+
+    /// Checks, before the first backup is due, that one can be written, and removes what a killed process of `replica` began.
+    pub fn prepare(&self, replica: &str) -> Result<(), BackupError> {
+        self.open()?;
+        let all = self.names(BackupName::parse_temporary)?;
+        let own = all.iter().filter(|name| name.owner.replica == replica);
+        self.remove(own.map(BackupName::temporary))?;
+        let probe = format!(".navarch-{replica}.probe");
+        self.remove([probe.clone()])?;
+        PartialFile::create(self.path.join(probe), MODE)?;
+        Ok(())
+    }
+
+    fn open(&self) -> Result<(), FileError> {
+        if !self.make || self.path.exists() {
+            return Ok(());
+        }
+        let made = DirBuilder::new().mode(DIRECTORY_MODE).create(&self.path);
+        made.map_err(FileError::of("make the directory", &self.path))
+    }
+
+    fn names(&self, parse: fn(&str) -> Option<BackupName>) -> Result<Vec<BackupName>, FileError> {
+        let failed = |error| FileError::of("list", &self.path)(error);
+        let mut names = Vec::new();
+        for entry in fs::read_dir(&self.path).map_err(failed)? {
+            names.extend(entry.map_err(failed)?.file_name().to_str().and_then(parse));
+        }
+        Ok(names)
+    }
+
+    fn prune(&self, newest: &BackupName) -> Result<(), BackupError> {
+        let surplus = surplus(self.names(BackupName::parse)?, newest, self.keep);
+        Ok(self.remove(surplus.iter().map(BackupName::to_string))?)
+    }
+
+    fn remove(&self, names: impl IntoIterator<Item = String>) -> Result<(), FileError> {
+        for name in names {
+            let path = self.path.join(name);
+            match fs::remove_file(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(FileError::of("remove", &path)(error));
+                }
+                Ok(()) | Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+async fn receive(
+    file: &mut PartialFile,
+    mut chunks: Chunks,
+    ended: &CancellationToken,
+) -> Result<(), BackupError> {
+    loop {
+        match ended.run_until_cancelled(chunks.next()).await {
+            Some(Some(chunk)) => file.write(&chunk.map_err(BackupError::CutOff)?)?,
+            Some(None) => return Ok(()),
+            None => return Err(BackupError::Ended),
+        }
+    }
+}
+
+/// Which finished files go now that `newest` is there: the oldest of its cluster beyond `keep`, and never itself.
+fn surplus(mut names: Vec<BackupName>, newest: &BackupName, keep: usize) -> Vec<BackupName> {
+    names.retain(|name| name.owner.is_of_cluster(&newest.owner) && name != newest);
+    names.sort_unstable();
+    names.truncate((names.len() + 1).saturating_sub(keep));
+    names
+}
+
+/// Which temporary files a killed process left behind, for one that is about to write `next`, the only one of its owner.
+fn left_behind(mut names: Vec<BackupName>, next: &BackupName) -> Vec<BackupName> {
+    names.retain(|name| {
+        name.owner == next.owner || name.taken_ms().saturating_add(GIVEN_UP_MS) < next.taken_ms()
+    });
+    names
+}
+
+#[cfg(test)]
+#[path = "directory_test.rs"]
+mod tests;

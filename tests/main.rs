@@ -1,0 +1,23 @@
+//! Tests of the `navarch` binary and of the workspace as a whole. They share one test binary,
+//! because each binary links all of Navarch.
+
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
+
+mod architecture;
+mod cli;
+mod cli_calls;
+mod embedded;
+mod floods;
+mod fuzz_calls;
+mod group;
+#[allow(dead_code, reason = "the flood tests use only a part of this client")]
+#[path = "../src/connect/tests/protocols/raw.rs"]
+mod raw;
+mod sim;
+
+/// Compiles a `use` declaration for every public path of each release.
+#[allow(deprecated, unused_imports, reason = "the declarations only have to compile")]
+mod released_paths {
+    include!("released/2570083/paths.rs");
+    include!("released/0.2.0/paths.rs");
+}

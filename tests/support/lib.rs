@@ -1,0 +1,44 @@
+//! Helpers for the tests of every crate in the workspace.
+
+use std::{
+    env,
+    fs::OpenOptions,
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    thread,
+};
+
+/// The environment variable that names a file to which [`skip`] appends.
+const SKIP_LOG: &str = "NAVARCH_SKIP_LOG";
+
+/// Returns the absolute form of a path that is relative to the root of the workspace.
+pub fn workspace_path(relative: impl AsRef<Path>) -> PathBuf {
+    let mut root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    root.pop();
+    root.pop();
+    root.join(relative)
+}
+
+/// Reports that the current test cannot run its check on this machine.
+///
+/// The line goes to the file that `NAVARCH_SKIP_LOG` names, because nextest hides the output of
+/// tests that pass. Without that variable, it goes to standard error, past the capture of
+/// `cargo test`.
+///
+/// # Panics
+///
+/// If the line cannot be written, so that no skip goes unnoticed.
+#[allow(clippy::expect_used, reason = "a test fails by panicking")]
+pub fn skip(reason: &str) {
+    let test = thread::current().name().unwrap_or("unnamed test").to_owned();
+    let line = format!("SKIPPED: {test}: {}\n", reason.trim().replace('\n', " "));
+    let written = match env::var_os(SKIP_LOG) {
+        Some(path) => OpenOptions::new()
+            .create(true)
+            .append(true)
+            .open(path)
+            .and_then(|mut file| file.write_all(line.as_bytes())),
+        None => io::stderr().write_all(line.as_bytes()),
+    };
+    written.expect("cannot report a skipped test");
+}
