@@ -7,7 +7,7 @@ hooks: [tests/docs_site.py]
 
 theme:
   name: material
-  font: false          # no page of the site calls another host
+  font: false          # avoids requests to external hosts
   features: [navigation.sections, navigation.top, content.code.copy, search.highlight]
   palette:
     - media: "(prefers-color-scheme: light)"
@@ -23,15 +23,15 @@ markdown_extensions:
 
 nav:
   - Overview: README.md
-  - Start:
+  - Getting started:
       - Quick start: quick-start.md
       - Install: install.md
       - Deploy: deploy.md
       - Coming from Navarch in Go: coming-from-navarch-go.md
       - Configuration: configuration.md
-  - Operate:
+  - Operations:
       - Runbook: runbook.md
-      - Pages: pages.md
+      - Web UI: pages.md
       - Monitoring: monitoring.md
       - Clouds: clouds.md
       - Scaling: scaling.md
@@ -45,11 +45,11 @@ nav:
       - Kubernetes: kubernetes.md
       - Workload system: workload-system.md
       - Simulation: simulation.md
-  - Integrate:
+  - Integration:
       - API: api.md
       - Provider protocol: provider-protocol.md
       - Embedding: embedding.md
-  - Understand:
+  - Design and performance:
       - Architecture: architecture.md
       - Testing: testing.md
       - GPU-hours: gpu-hours.md

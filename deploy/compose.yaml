@@ -1,11 +1,11 @@
-# Three replicas, a fake cloud and its agents on one machine, to try the image on: each replica could be on a machine
-# of its own. `deploy/image.sh` builds the image; then
+# Runs three replicas and a fake cloud with its agents on one host, for trying out the image. Each replica is configured
+# as if on a separate host. Build the image with `deploy/image.sh`, then run:
 #
 #   docker-compose -f deploy/compose.yaml up -d                       # or docker compose
 #   docker-compose -f deploy/compose.yaml exec r1 navarch status
 #
-# NAVARCH_AUTH_TOKEN and NAVARCH_AGENT_TOKEN are taken from the environment of `up`; without them every caller on this
-# network is an operator.
+# NAVARCH_AUTH_TOKEN and NAVARCH_AGENT_TOKEN come from the environment of `up`. If they are unset, every caller on this
+# network has operator access.
 
 x-container: &container
   image: ${NAVARCH_IMAGE:-navarch:dev}
@@ -20,15 +20,15 @@ x-replica: &replica
   <<: *container
   networks: [control]
   restart: unless-stopped
-  # Longer than a leader takes to hand over, two seconds at most, and to write what it has.
+  # Allows time to transfer leadership (at most two seconds) and to flush pending writes.
   stop_grace_period: 30s
-  # The replicas start in any order; only their certificates must be there.
+  # The replicas can start in any order once their certificates exist.
   depends_on:
     certificates: {condition: service_completed_successfully}
 
 services:
-  # Certificates for one try: the authority's key lies beside them. For real, make them on a machine apart, and give each
-  # replica its own three files alone.
+  # Generates certificates for evaluation only: the CA key is in the same volume. In production, generate them on a
+  # separate host and give each replica only its three files.
   certificates:
     <<: *container
     command: [tls, init, /etc/navarch/tls, --hosts, "r1,r2,r3"]
@@ -70,7 +70,7 @@ services:
       - tls:/etc/navarch/tls:ro
       - r3:/var/lib/navarch
 
-  # Machines that cost nothing. Each that is bought runs an agent, in this one process.
+  # A fake cloud. Each launched instance runs an agent inside this process.
   cloud:
     <<: *container
     networks: [control]
@@ -82,7 +82,7 @@ services:
       - --provider=cloud
       - --agents-to=https://r1:50051,https://r2:50051,https://r3:50051
       - --ca-file=/etc/navarch/tls/ca.pem
-    # It serves no replica's port; the pool's machines say whether it works.
+    # The image's health check is for replicas, so it is disabled here.
     healthcheck: {disable: true}
     environment:
       NAVARCH_AGENT_TOKEN:

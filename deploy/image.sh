@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# Builds the container image from a binary that is there already: no compiler, package or registry is needed.
+# Builds the container image from an existing binary. Requires no compiler, packages or registry.
 #
 #   deploy/image.sh [--binary target/dist/navarch] [--tag navarch:dev] [--base scratch] [--context DIR]
 #
-# With the default base the image holds the program, its shared libraries and the authorities of this machine. With
-# another one, `--base debian:12-slim` say, the libraries are that image's; its glibc must be as new as the one that
-# the binary was built with. `--context DIR` lays the build's folder out there and builds nothing.
+# With the default base, the image contains the binary, its shared libraries and this host's CA certificates. With
+# another base, such as `--base debian:12-slim`, the libraries come from that image, whose glibc must be at least as
+# new as the one the binary was built with. `--context DIR` writes the build context to DIR without building.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 
 binary=${NAVARCH:-$root/target/dist/navarch} tag=navarch:dev base=scratch context=
 usage() {
-    echo "image.sh: $1; see the head of $0" >&2
+    echo "image.sh: $1; see the usage in $0" >&2
     exit 2
 }
 while [ $# -gt 0 ]; do
@@ -26,9 +26,9 @@ while [ $# -gt 0 ]; do
     shift 2
 done
 [ -x "$binary" ] ||
-    usage "there is no program $binary: cargo build --profile dist --locked --bin navarch, or name one with --binary"
+    usage "binary $binary not found: run cargo build --profile dist --locked --bin navarch, or pass --binary"
 
-# The image's own user; every file that is not its data is root's.
+# UID that the image runs as. Root owns everything except the data and certificate directories.
 user=65532
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -36,14 +36,14 @@ rootfs=$work/rootfs
 mkdir -p "$rootfs/usr/bin" "$rootfs/etc/navarch/tls" "$rootfs/var/lib/navarch"
 chmod 700 "$rootfs/var/lib/navarch"
 
-# Symbols stay, for the traces of panics; the rest of what debuggers want is four fifths of the file.
+# Symbols are kept for panic backtraces. Debug info, which is 80% of the file, is removed.
 strip --strip-debug -o "$rootfs/usr/bin/navarch" "$binary" 2>/dev/null || {
-    echo "image.sh: no strip here: the image is several times as large as it could be" >&2
+    echo "image.sh: strip failed or is missing; the image will be several times larger" >&2
     cp "$binary" "$rootfs/usr/bin/navarch"
 }
 chmod 755 "$rootfs/usr/bin/navarch"
 
-# Copies a library to where the loader looks for it, whatever links lead there.
+# Copies a library to the path that the loader uses, following symlinks.
 library() {
     mkdir -p "$rootfs$(dirname "$1")"
     cp -L "$1" "$rootfs$1"
@@ -51,12 +51,13 @@ library() {
 }
 
 if [ "$base" = scratch ]; then
-    # `name => /path (address)` for libraries, `/path (address)` for the loader; a static program has neither.
+    # ldd prints `name => /path (address)` for libraries and `/path (address)` for the loader. A static binary has
+    # neither.
     ldd "$binary" | sed -n 's/^[^/]*\(\/[^ ]*\) (0x.*/\1/p' >"$work/libraries" || true
     while read -r path; do
         library "$path"
     done <"$work/libraries"
-    # The driver's NVML, which the agent loads where a container runtime mounts it, wants these as well.
+    # NVML, which the agent loads if the container runtime mounts it, also needs these libraries.
     while read -r path; do
         for name in libdl.so.2 libpthread.so.0 librt.so.1; do
             [ ! -e "${path%/*}/$name" ] || library "${path%/*}/$name"
@@ -67,17 +68,17 @@ if [ "$base" = scratch ]; then
         "$user" "$user" >"$rootfs/etc/passwd"
     printf 'root:x:0:\nnavarch:x:%s:\n' "$user" >"$rootfs/etc/group"
     printf 'hosts: files dns\n' >"$rootfs/etc/nsswitch.conf"
-    authorities=/etc/ssl/certs/ca-certificates.crt
-    if [ -r "$authorities" ]; then
+    ca_bundle=/etc/ssl/certs/ca-certificates.crt
+    if [ -r "$ca_bundle" ]; then
         mkdir -p "$rootfs/etc/ssl/certs"
-        cp -L "$authorities" "$rootfs$authorities"
+        cp -L "$ca_bundle" "$rootfs$ca_bundle"
     else
-        echo "image.sh: no $authorities here: replicas will trust no cloud but those with a ca_file" >&2
+        echo "image.sh: $ca_bundle not found; replicas will trust only providers that have a ca_file" >&2
     fi
 fi
 
-# The same input makes the same archive, byte for byte. The folders of the image's user come twice, the second
-# time as its own; the base's own folders keep their modes where they are not named.
+# The archive is reproducible. The directories owned by the image's user are appended in a second step. Directories
+# of the base image that are not in the archive keep their modes.
 pack() {
     tar --sort=name --mtime=@0 --numeric-owner --format=gnu -C "$rootfs" -f "$work/rootfs.tar" "$@"
 }

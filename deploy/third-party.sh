@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# Prints which libraries are part of the program, and the texts of their licences, each text once: whoever hands the
-# program on must hand these on as well. Reads what Cargo has fetched.
+# Prints the libraries that are linked into the binary, and each distinct license text. These notices must be
+# distributed with the binary. Reads the crates that Cargo has already downloaded.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Lines of `NAME VERSION: LICENCE`; a crate that the tree shows twice is marked (*), and each of our own with its folder.
+# Produces lines of `NAME VERSION: LICENSE`. Cargo marks repeated crates with (*) and workspace crates with a path.
 crates=$(cargo tree --locked --package navarch --edges normal --prefix none --format '{p}: {l}' |
     sed -e 's/ (\*)$//' -e '/ (\//d' -e 's/ v\([0-9]\)/ \1/' -e 's/ (proc-macro)//' | LC_ALL=C sort --unique)
-printf 'This program contains these libraries, each under the licence that it names:\n\n%s\n' "$crates"
+printf 'This binary contains the following libraries, each under the license shown:\n\n%s\n' "$crates"
 
 files=$(mktemp)
 trap 'rm -f "$files"' EXIT
 registry=${CARGO_HOME:-$HOME/.cargo}/registry/src
 sed 's/^\([^ ]*\) \([^:]*\):.*/\1-\2/' <<<"$crates" | while read -r crate; do
-    # C libraries lie in folders of the crates that bring them.
+    # Bundled C libraries are in subdirectories of their crates.
     find "$registry"/*/"$crate" -maxdepth 3 -type f \
         \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) -printf "%p\t$crate\n"
 done >"$files"

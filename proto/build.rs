@@ -28,7 +28,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     let descriptors = protox::compile(FILES, ["."])?;
     let mut served = descriptors.clone();
-    // Reflection serves the comments. The positions of all other tokens would cost each replica 8 MB.
+    // Reflection serves the comments. The positions of all other tokens would cost each replica 8
+    // MB.
     for source in served.file.iter_mut().filter_map(|file| file.source_code_info.as_mut()) {
         source.location.retain(|at| {
             at.leading_comments.is_some()
@@ -41,25 +42,29 @@ fn main() -> Result<(), Box<dyn Error>> {
     tonic_prost_build::configure()
         .bytes(".navarch.fleet.v1")
         .bytes(".navarch.peer.v1")
-        // What the fleet state encodes must be the same bytes on every replica: ordered maps.
+        // The fleet state must encode to identical bytes on every replica, which requires sorted
+        // maps.
         .btree_map(".navarch.fleet.v1")
         .btree_map(".navarch.NodeMetadata")
         .btree_map(".navarch.NodeCommand")
-        // And what a request id is bound to: the same call must have the same hash.
+        // A request id is bound to the request's hash, so identical requests must encode
+        // identically.
         .btree_map(".navarch.IssueCommandRequest")
         .btree_map(".navarch.ApplyFleetRequest")
         .btree_map(".navarch.GetCostsResponse")
-        // Programs may compare them. The generator leaves both out for a message with a map or a list of messages.
+        // Library users rely on `Eq` and `Hash`, which prost omits for messages with maps or
+        // repeated messages.
         .type_attribute(".navarch.ApplyFleetRequest", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;
-    give_methods_a_body(&out.join("navarch.rs"))
+    add_default_method_bodies(&out.join("navarch.rs"))
 }
 
-/// A program that implements a service goes on compiling when the service gets another method: what it does not have is
-/// `UNIMPLEMENTED`. `generate_default_stubs` of tonic would take away the types of streams.
-fn give_methods_a_body(file: &Path) -> Result<(), Box<dyn Error>> {
+/// Gives each service trait method a default body that returns `UNIMPLEMENTED`, so that adding a
+/// method breaks no implementer. Tonic's `generate_default_stubs` would remove the associated
+/// stream types.
+fn add_default_method_bodies(file: &Path) -> Result<(), Box<dyn Error>> {
     const METHOD: &str = "async fn ";
     let code = fs::read_to_string(file)?;
     let mut parts = code.split(METHOD);

@@ -1,18 +1,19 @@
-//! A message as gRPC carries it: a flag, a length, the message.
+//! gRPC message framing: a compression flag, a length, and the message.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
 
-/// Largest message in either direction, bytes: the limit of the wire contract.
+/// The maximum message size in bytes, in either direction.
 pub const MAX_MESSAGE: usize = 64 << 20;
 
 /// Compressed flag (1 byte) and length (4 bytes, big-endian) before every gRPC message.
 pub const PREFIX: usize = 5;
 
-/// Largest message with its prefix, bytes.
+/// The maximum frame size in bytes, including the prefix.
 pub const MAX_FRAME: usize = MAX_MESSAGE + PREFIX;
 
-/// `message` with its gRPC prefix; `Err` is its size when that is over [`MAX_MESSAGE`].
+/// Encodes `message` with its gRPC prefix. Returns its size as the error if that exceeds
+/// [`MAX_MESSAGE`].
 pub fn encode<M: Message>(message: &M) -> Result<Bytes, usize> {
     let size = message.encoded_len();
     let length = match u32::try_from(size) {
@@ -26,17 +27,18 @@ pub fn encode<M: Message>(message: &M) -> Result<Bytes, usize> {
     Ok(buffer.freeze())
 }
 
-/// The one message in `body`, which is a whole unary request or answer. `Err` says what is wrong.
+/// Decodes the single message in a complete unary request or response body. The error describes
+/// what is malformed.
 pub fn decode<M: Message + Default>(mut body: impl Buf) -> Result<M, String> {
     if body.remaining() < PREFIX {
-        return Err(format!("{} bytes where a message was due", body.remaining()));
+        return Err(format!("the body has {} bytes, too few for a gRPC message", body.remaining()));
     }
     if body.get_u8() != 0 {
-        return Err("a compressed message, which is not taken".to_owned());
+        return Err("compressed messages are not supported".to_owned());
     }
     let length = body.get_u32();
     if usize::try_from(length) != Ok(body.remaining()) {
-        return Err(format!("a message of {length} bytes in {}", body.remaining()));
+        return Err(format!("the frame declares {length} bytes but contains {}", body.remaining()));
     }
     M::decode(body).map_err(|error| error.to_string())
 }
@@ -50,16 +52,14 @@ mod tests {
     use crate::api;
 
     proptest! {
-        /// Without it a message might not survive its own framing.
         #[test]
-        fn what_was_encoded_is_decoded(node_id in ".{0,200}") {
+        fn message_round_trips_through_framing(node_id in ".{0,200}") {
             let request = api::GetNodeRequest { node_id };
             let body = encode(&request).unwrap();
             prop_assert_eq!(decode::<api::GetNodeRequest>(body).unwrap(), request);
         }
     }
 
-    /// Without it bytes from a stranger could end the process, or be held for a message that they are not.
     #[test]
     fn fuzz_frames_are_decoded_or_refused() {
         let gpu = api::GpuInfo { uuid: "GPU-1".to_owned(), index: 1, ..Default::default() };

@@ -1,5 +1,6 @@
-//! Unknown GPU readings. They travel in the existing fields, because a replica of an earlier release would ignore a new field and
-//! read the absent value as 0. Every release treats a utilization of NaN as unknown.
+//! Unknown GPU readings. They use sentinel values in existing fields, because an older replica
+//! would ignore a new field and read the absent value as 0. Every release treats a utilization of
+//! NaN as unknown.
 
 use crate::api::GpuMetrics;
 

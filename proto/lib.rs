@@ -1,12 +1,12 @@
-//! The messages and services of Navarch, generated from the `.proto` files beside this one.
+//! The messages and services of Navarch, generated from this crate's `.proto` files.
 //!
-//! | module | for |
+//! | module | contents |
 //! |---|---|
-//! | [`api`] | clients: agents, the command line, anyone (`navarch.*`) |
+//! | [`api`] | the client API, for agents, the CLI and others (`navarch.*`) |
 //! | [`fleet`] | the log and snapshots (`navarch.fleet.v1`) |
-//! | [`peer`] | replicas among themselves (`navarch.peer.v1`) |
-//! | [`frame`] | a message as gRPC carries it |
-//! | [`timestamp`] | times of the wire from and to milliseconds |
+//! | [`peer`] | communication between replicas (`navarch.peer.v1`) |
+//! | [`frame`] | gRPC message framing |
+//! | [`timestamp`] | conversion between protobuf timestamps and Unix milliseconds |
 
 #![allow(
     missing_docs,
@@ -43,7 +43,8 @@ pub use navarch as api;
 pub use navarch::fleet::v1 as fleet;
 pub use navarch::peer::v1 as peer;
 
-// `ProviderSpec` has had both traits since 0.1.0, and holds hosts. The configuration allows no price that is NaN.
+// `ProviderSpec` implements `Eq` and `Hash` and contains hosts. `Eq` is sound because the
+// configuration rejects a NaN price.
 impl Eq for fleet::StaticHost {}
 
 impl std::hash::Hash for fleet::StaticHost {

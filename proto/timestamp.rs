@@ -1,15 +1,15 @@
-//! The wire's times, and the milliseconds since the Unix epoch that the rest counts in.
+//! Conversion between protobuf timestamps and Unix milliseconds.
 
 use prost_types::Timestamp;
 
-/// As the wire writes it.
+/// Converts Unix milliseconds to a protobuf timestamp.
 pub fn from_unix_ms(unix_ms: u64) -> Timestamp {
     let seconds = i64::try_from(unix_ms / 1_000).unwrap_or(i64::MAX);
     let nanos = i32::try_from(unix_ms % 1_000).unwrap_or_default() * 1_000_000;
     Timestamp { seconds, nanos }
 }
 
-/// Milliseconds since the Unix epoch, rounded down; what is negative counts as 0.
+/// Converts a timestamp to Unix milliseconds, rounding down. Negative fields count as 0.
 pub fn to_unix_ms(time: &Timestamp) -> u64 {
     let seconds = u64::try_from(time.seconds).unwrap_or(0);
     let nanos = u64::try_from(time.nanos).unwrap_or(0);
@@ -20,9 +20,8 @@ pub fn to_unix_ms(time: &Timestamp) -> u64 {
 mod tests {
     use super::*;
 
-    /// Without it ages and time-outs would be off by a thousand, or a bad clock end the process.
     #[test]
-    fn times_survive_the_round_trip_and_bad_ones_are_bounded() {
+    fn timestamps_round_trip_and_out_of_range_values_saturate() {
         for unix_ms in [0, 1, 999, 1_000, 1_700_000_000_123] {
             assert_eq!(to_unix_ms(&from_unix_ms(unix_ms)), unix_ms);
         }

@@ -131,7 +131,7 @@ pub mod agent {
 
     /// Heartbeat timing.
     pub mod heartbeat {
-        pub use navarch_agent::heartbeat::{LONGEST_CALL, after_beat};
+        pub use navarch_agent::heartbeat::{LONGEST_CALL, after_beat, next_heartbeat_delay};
     }
 }
 
@@ -139,8 +139,8 @@ pub mod agent {
 pub mod api {
     pub use navarch_api::{
         Api, ApiParts, CertificateProblems, ControllerReports, Dispatcher, Doors, Forward,
-        OwnNames, RelayedCalls, TokenGate, Tokens, event_stream, probes, probes_behind, program,
-        services, ui,
+        OwnNames, RelayedCalls, ReplicaAddresses, SecuritySettings, TokenAuthorizer, TokenGate,
+        Tokens, event_stream, probes, probes_behind, program, services, ui,
     };
 
     /// The Connect protocol, translated to gRPC.
@@ -191,14 +191,15 @@ pub mod config {
     pub use navarch_config::{
         BackupConfig, CertificateFiles, Config, ConfigError, DurationError, InitialReplica,
         Problem, Problems, ReplicaConfig, Timings, TlsFiles, dev_file, diff, diff_telling,
-        format_millis, load, parse, parse_duration, parse_fleet,
+        diff_with_removal_notes, format_millis, load, parse, parse_duration, parse_fleet,
     };
 }
 
 /// The control loops that run on the leader.
 pub mod controllers {
     pub use navarch_controllers::{
-        Build, BuildChannels, ControllerParts, Notifiers, Providers, all,
+        Build, BuildChannels, ControllerParts, NotifierFactory, Notifiers, ProviderFactory,
+        Providers, all,
     };
 }
 
@@ -211,8 +212,8 @@ pub mod fake_cloud {
     /// The agents of fake machines.
     pub mod agents {
         pub use navarch_fake_cloud::agents::{
-            AgentOptions, Ailment, Ailments, Beats, Loads, NodeFault, NodeFaults, Receipt,
-            Receipts, SimulatedAgents, Stretch,
+            AgentOptions, Ailment, Ailments, Beats, HeartbeatLog, HeartbeatPeriod, Loads,
+            NodeFault, NodeFaults, Receipt, Receipts, SimulatedAgents, Stretch,
         };
     }
 
@@ -227,7 +228,8 @@ pub mod fake_cloud {
     /// Faults that the fake cloud can inject.
     pub mod faults {
         pub use navarch_fake_cloud::faults::{
-            Fault, FaultKind, FaultPlan, Faults, Hit, Operation, PlanRefused, STALE_LIMIT,
+            Fault, FaultKind, FaultPlan, Faults, Hit, InjectedFault, InvalidFaultPlan, Operation,
+            PlanRefused, STALE_LIMIT,
         };
     }
 
@@ -244,8 +246,8 @@ pub mod fake_cloud {
 /// Policies that evaluate health reports.
 pub mod health {
     pub use navarch_health::{
-        CHECK_NAME, HealthEvaluator, Judge, JudgeError, Past, Policy, PolicyError, RuleFailure,
-        ShadowedRule, Verdict,
+        CHECK_NAME, HealthEvaluator, Judge, JudgeError, Past, Policy, PolicyError, ReportContext,
+        ReportError, RuleFailure, ShadowedRule, Verdict,
     };
 }
 
@@ -270,7 +272,8 @@ pub mod ledger {
 /// The time of the last heartbeat of each node.
 pub mod liveness {
     pub use navarch_store::liveness::{
-        Beat, DigestLine, Liveness, UTILIZATION_UNKNOWN, interval_hint_ms, timeout_ms,
+        Beat, DigestLine, LastHeartbeat, Liveness, UTILIZATION_UNKNOWN, interval_hint_ms,
+        timeout_ms,
     };
 }
 
@@ -278,8 +281,8 @@ pub mod liveness {
 pub mod metrics_source {
     pub use navarch_scaling::metrics_source::{
         AutoscalerPass, Environment, Figure, Figures, Found, Heartbeats, MetricValue, MetricsQuery,
-        MetricsSource, PoolMetricValues, Prometheus, Pushed, Question, Reading, Round, Sources,
-        built_in, in_service,
+        MetricsSource, PoolMetricValues, Prometheus, Pushed, Question, Reading, ResolvedMetrics,
+        Round, Sources, TimedValue, built_in, in_service,
     };
 }
 
@@ -287,8 +290,8 @@ pub mod metrics_source {
 pub mod notify {
     pub use navarch_notify::{
         Channels, DrainStatus, Environment, HealthTransition, InstanceFailure, InstanceObserver,
-        NodeHealthObserver, Noop, Notice, Notifier, NotifyError, Observers, Webhook, WebhookParts,
-        tells_workloads,
+        NodeHealthObserver, Noop, Notice, NotificationTargets, Notifier, NotifyError, Observers,
+        Webhook, WebhookParts, has_workload_system, tells_workloads,
     };
 }
 
@@ -297,7 +300,7 @@ pub mod provider {
     pub use navarch_provider::{
         BuildOwn, CallRate, Conclusion, CustomProviderFactory, CustomProviders, HostFault,
         InstanceType, Machine, MachineState, Order, OrderSpec, OwnProviders, Provider,
-        ProviderError, Restart, Termination,
+        ProviderError, Restart, RetryAdvice, Termination,
     };
 
     /// Instance types and their prices.
@@ -311,8 +314,8 @@ pub mod provider {
     /// An in-memory provider.
     pub mod fake {
         pub use navarch_provider::fake::{
-            AgentBooter, AgentHandle, CloudFault, CloudOptions, FakeProvider, Filter, MachineHost,
-            NoAgents, Ordered, Page, Refusal, SimulatedCloud, Terminated,
+            AgentBooter, AgentHandle, AgentLauncher, CloudFault, CloudOptions, FakeProvider,
+            Filter, MachineHost, NoAgents, Ordered, Page, Refusal, SimulatedCloud, Terminated,
         };
     }
 
@@ -343,8 +346,8 @@ pub mod provider {
 pub mod scaling {
     pub use navarch_scaling::{
         Autoscaler, Autoscalers, Cause, CustomNameError, Decision, Gates, Limits, Needs, Origins,
-        OwnNameError, PoolView, Sample, check_own_name, decide, from_inputs, plan_target,
-        to_inputs,
+        OwnNameError, PoolView, Sample, ScalingHolds, check_custom_name, check_own_name, decide,
+        from_inputs, plan_target, to_inputs,
     };
 }
 
@@ -356,8 +359,9 @@ pub mod server {
 /// Simulated fleets for testing policies.
 pub mod sim {
     pub use navarch_sim::{
-        Done, Line, LiveOptions, Mode, PoolSample, Run, Sample, Scenario, Shipped, SimError,
-        Verdict, load, parse, run_fast, run_live, shipped, write_report,
+        BuiltInScenario, Done, ExecutedStep, Line, LiveOptions, Mode, PoolSample, Run, Sample,
+        Scenario, Shipped, SimError, Verdict, load, parse, run_fast, run_live, shipped,
+        write_report,
     };
 }
 
@@ -366,7 +370,8 @@ pub mod store {
     pub use navarch_store::{
         Adopting, Agreement, Author, Committed, Consensus, FleetMachine, FleetStore,
         LeadershipState, Ledger, LocalFault, LocalGroup, NextLevel, PacedViews, ProposeError,
-        ReadError, SavedError, SessionClock, Standing, View, read_saved,
+        ReadError, RestoredFleet, SavedError, SessionClock, SnapshotFileError, Standing,
+        ThrottledViews, View, read_saved,
     };
 }
 

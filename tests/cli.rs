@@ -1,4 +1,5 @@
-//! The binary from outside, where no replica is needed: exit codes, streams, and processes that end.
+//! End-to-end tests of the binary that need no running group: exit codes, output streams and
+//! process cleanup.
 
 use std::{
     fs,
@@ -12,7 +13,8 @@ use std::{
 
 use navarch_host::Clock;
 
-/// The binary, away from the settings of whoever runs the tests.
+/// Builds a command for the `navarch` binary, isolated from the user's environment and context
+/// file.
 fn navarch(arguments: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
     command
@@ -34,38 +36,50 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Without it a script could take a usage error, a wrong file or an absent group for something else.
 #[test]
-fn exit_codes_and_streams_are_those_of_the_contract() {
+fn exit_codes_and_output_streams_match_cli_contract() {
     let directory = tempfile::tempdir().unwrap();
     let wrong = directory.path().join("wrong.yaml");
     fs::write(&wrong, "server:\n  adress: \":1\"\n").unwrap();
     let wrong = wrong.to_str().unwrap();
-    let nobody = ["-s", "127.0.0.1:1", "--timeout", "1s"];
+    let unreachable_server = ["-s", "127.0.0.1:1", "--timeout", "1s"];
     let table: [(&[&str], i32, &str); 9] = [
         (&["version"], 0, ""),
-        (&["-s", "r1:50051", "r2:50051", "list"], 2, "several replicas in one value"),
+        (
+            &["-s", "r1:50051", "r2:50051", "list"],
+            2,
+            "several replicas, separate them with commas in one value",
+        ),
         (&["lst"], 2, "lst"),
         (&["get"], 2, "NODE_ID"),
         (&["config", "validate", wrong], 2, "did you mean `address`"),
         (&["config", "validate", "/nonexistent.yaml"], 2, "/nonexistent.yaml"),
         (&["server", "--config", wrong], 2, "wrong.yaml:2:3"),
         (&["dev", "--data-dir", "/nonexistent/x", "--replicas", "0"], 2, "--replicas 0"),
-        (&["list", nobody[0], nobody[1], nobody[2], nobody[3]], 4, "127.0.0.1:1"),
+        (
+            &[
+                "list",
+                unreachable_server[0],
+                unreachable_server[1],
+                unreachable_server[2],
+                unreachable_server[3],
+            ],
+            4,
+            "127.0.0.1:1",
+        ),
     ];
-    for (arguments, code, said) in table {
+    for (arguments, code, expected) in table {
         let output = run(arguments);
         let errors = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {errors}");
-        assert!(errors.contains(said), "{arguments:?}: {errors}");
+        assert!(errors.contains(expected), "{arguments:?}: {errors}");
         assert_eq!(output.stdout.is_empty(), code != 0, "{arguments:?}");
         assert!(!errors.contains('\u{1b}'), "{arguments:?}: {errors}");
     }
 }
 
-/// Without it a new user would start from a file that the same program refuses.
 #[test]
-fn files_to_start_from_are_printed_and_valid() {
+fn example_configs_and_built_in_scenarios_pass_validation() {
     let directory = tempfile::tempdir().unwrap();
     let keep = |name: &str, printed: Output| {
         assert!(printed.status.success(), "{name}: {}", text(&printed.stderr));
@@ -87,9 +101,8 @@ fn files_to_start_from_are_printed_and_valid() {
     }
 }
 
-/// Without it a pool that nobody would sell a machine for, or a mistyped share, would be found out at the first purchase.
 #[test]
-fn validation_tells_of_pools_that_would_stand_still() {
+fn config_validate_warns_about_pools_that_cannot_launch_or_scale() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("fleet.yaml");
     let text = "
@@ -101,16 +114,16 @@ pools:
 ";
     fs::write(&file, text).unwrap();
     let checked = run(&["config", "validate", "--online", file.to_str().unwrap()]);
-    let said = text_of(&checked);
-    assert!(checked.status.success(), "{said}");
+    let printed = text_of(&checked);
+    assert!(checked.status.success(), "{printed}");
     for part in [
-        "pools.near.autoscaling.scale_up_at: 0.8 is less than 1 %: utilisation is in percent; is it 80?",
-        "pools.near.min_nodes: 0 with a strategy that goes by utilisation",
-        "pools.far: nothing would be bought for it: lambda has no machine for \"h200-8x\"",
+        "pools.near.autoscaling.scale_up_at: 0.8 is less than 1 %: utilization is in percent; did you mean 80?",
+        "pools.near.min_nodes: 0 with a utilization-based strategy",
+        "pools.far: no instances can be launched: lambda has no machine for \"h200-8x\"",
         "providers.racks: cannot reach the provider",
         "gone/ca.pem does not exist on this machine",
     ] {
-        assert!(said.contains(part), "{part} is missing in\n{said}");
+        assert!(printed.contains(part), "{part} is missing in\n{printed}");
     }
 }
 
@@ -118,9 +131,8 @@ fn text_of(output: &Output) -> String {
     text(&[output.stdout.clone(), output.stderr.clone()].concat())
 }
 
-/// Without it whoever exports `NAVARCH_CONTEXT` could start no replica and change no context file.
 #[test]
-fn a_context_concerns_commands_that_call_replicas() {
+fn unknown_context_fails_only_commands_that_call_replicas() {
     let run = |arguments: &[&str]| {
         let output = navarch(arguments).env("NAVARCH_CONTEXT", "home").output().unwrap();
         (output.status.code(), text(&output.stderr))
@@ -128,13 +140,12 @@ fn a_context_concerns_commands_that_call_replicas() {
     assert_eq!(run(&["version"]).0, Some(0));
     assert_eq!(run(&["context", "list"]).0, Some(0));
     assert!(run(&["server", "--config", "/nonexistent.yaml"]).1.contains("/nonexistent.yaml"));
-    let (code, said) = run(&["list"]);
-    assert!(code == Some(2) && said.contains("no context home"), "{code:?}: {said}");
+    let (code, stderr_text) = run(&["list"]);
+    assert!(code == Some(2) && stderr_text.contains("no context home"), "{code:?}: {stderr_text}");
 }
 
-/// Without it a broken context file would be ignored, or stop commands that need none.
 #[test]
-fn the_context_file_counts_only_where_a_group_is_called() {
+fn context_file_is_read_only_by_commands_that_call_replicas() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("navarch").join("context.yaml");
     fs::create_dir(file.parent().unwrap()).unwrap();
@@ -153,9 +164,9 @@ fn the_context_file_counts_only_where_a_group_is_called() {
     assert_eq!(run(&["version"]).0, Some(0));
 }
 
-/// Without it `navarch completion bash | head -1` would end with a panic or an error.
+/// `navarch completion bash | head -1` must not panic or report an error.
 #[test]
-fn a_reader_that_goes_away_is_no_error() {
+fn closed_stdout_exits_with_code_0_and_no_error() {
     let mut child = navarch(&["completion", "bash"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -167,9 +178,8 @@ fn a_reader_that_goes_away_is_no_error() {
     assert_eq!(text(&output.stderr), "");
 }
 
-/// Without it the command line could print JSON that programs cannot rely on.
 #[test]
-fn version_and_validation_have_json() {
+fn version_and_config_validate_support_json_output() {
     let output = run(&["version", "-o", "json"]);
     let value: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(value["version"], env!("CARGO_PKG_VERSION"));
@@ -181,25 +191,24 @@ fn version_and_validation_have_json() {
     assert_eq!((&value["valid"], &value["pools"]), (&true.into(), &1.into()));
 }
 
-/// Without it packages could lack the manual page of a command, or a wrong folder could pass unnoticed.
 #[test]
-fn each_command_has_a_manual_page() {
+fn man_pages_writes_command_pages_and_fails_on_invalid_directory() {
     let directory = tempfile::tempdir().unwrap();
     let pages = directory.path().join("share/man1");
     let output = run(&["man-pages", pages.to_str().unwrap(), "-o", "name"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert_eq!(text(&output.stdout).trim_end(), pages.to_str().unwrap());
-    for (page, said) in [("navarch", "man\\-pages"), ("navarch-pool-scale", "\\-\\-nodes")] {
+    for (page, expected) in [("navarch", "man\\-pages"), ("navarch-pool-scale", "\\-\\-nodes")] {
         let written = fs::read_to_string(pages.join(format!("{page}.1"))).unwrap();
-        assert!(written.contains(said), "{page}: {written}");
+        assert!(written.contains(expected), "{page}: {written}");
     }
     let output = run(&["man-pages", "/dev/null/x"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(text(&output.stderr).contains("/dev/null/x"));
 }
 
-/// Whether a process is there and is no zombie.
-fn runs(pid: u32) -> bool {
+/// Returns whether the process exists and is not a zombie.
+fn is_running(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let state = status.rsplit(')').next().unwrap_or_default().trim_start().chars().next();
     state.is_some_and(|state| state != 'Z' && state != 'X')
@@ -214,9 +223,8 @@ async fn within(limit: Duration, what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// Without it a fake cloud would outlive a `dev` that was killed, and hold its port.
 #[tokio::test]
-async fn a_child_process_ends_when_its_parent_is_gone() {
+async fn exit_with_parent_stops_process_when_stdin_closes() {
     let directory = tempfile::tempdir().unwrap();
     let ledger = directory.path().join("ledger");
     let arguments = ["fake-cloud", "--listen", "127.0.0.1:0", "--exit-with-parent", "--ledger"];
@@ -230,11 +238,12 @@ async fn a_child_process_ends_when_its_parent_is_gone() {
     assert!(child.try_wait().unwrap().is_none());
     drop(child.stdin.take());
     let pid = child.id();
-    within(Duration::from_secs(10), "the end", || !runs(pid)).await;
+    within(Duration::from_secs(10), "the process's exit", || !is_running(pid)).await;
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
-/// A first port with which all ports of a small group were free a moment ago; another for each test.
+/// Returns a base port for which all ports of a three-replica dev group are currently free. Each
+/// call returns a different port.
 fn free_port() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(20_000);
     loop {
@@ -246,7 +255,7 @@ fn free_port() -> u16 {
     }
 }
 
-/// `dev` in `directory`, its lines on stdout still to be read.
+/// Starts `navarch dev` in `directory` with piped stdout and stderr.
 fn dev(directory: &Path, port: u16, more: &[&str]) -> Child {
     navarch(&["dev", "--port", &port.to_string(), "--data-dir"])
         .arg(directory)
@@ -257,26 +266,25 @@ fn dev(directory: &Path, port: u16, more: &[&str]) -> Child {
         .unwrap()
 }
 
-/// The process id in a line like `r2 started (pid 123)`.
+/// Extracts the process ID from a line such as `r2 started (pid 123)`.
 fn started(line: &str) -> Option<u32> {
     let (_, rest) = line.split_once(" started (pid ")?;
     rest.strip_suffix(')')?.parse().ok()
 }
 
-/// Reads lines up to the start of `count` processes, and answers their ids.
+/// Reads stdout until `count` processes have started, and returns their IDs.
 fn processes(child: &mut Child, count: usize) -> Vec<u32> {
     let mut lines = BufReader::new(child.stdout.as_mut().unwrap()).lines();
     let mut found = Vec::new();
     while found.len() < count {
-        let line = lines.next().expect("dev ended early").unwrap();
+        let line = lines.next().expect("dev exited early").unwrap();
         found.extend(started(&line));
     }
     found
 }
 
-/// Without it a port in use would show as a failure in some replica's log, after others were started.
 #[test]
-fn dev_names_a_port_in_use_before_it_starts_anything() {
+fn dev_reports_port_in_use_before_starting_anything() {
     let directory = tempfile::tempdir().unwrap();
     let port = free_port();
     let _taken = TcpListener::bind(("127.0.0.1", port + 101)).unwrap();
@@ -290,9 +298,8 @@ fn dev_names_a_port_in_use_before_it_starts_anything() {
     assert!(!directory.path().join("group").exists());
 }
 
-/// Without it stopping `dev` would leave replicas, a fake cloud, or their ports behind.
 #[tokio::test]
-async fn dev_leaves_nothing_running_after_its_time() {
+async fn dev_exit_after_stops_all_child_processes() {
     let directory = tempfile::tempdir().unwrap();
     let mut child = dev(directory.path(), free_port(), &["--exit-after", "2s"]);
     let pids = processes(&mut child, 4);
@@ -301,29 +308,30 @@ async fn dev_leaves_nothing_running_after_its_time() {
     child.stdout.as_mut().unwrap().read_to_string(&mut rest).unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(0), "{rest}");
     assert!(rest.ends_with("stopped; nothing is left running\n"), "{rest}");
-    assert!(pids.into_iter().all(|pid| !runs(pid)));
+    assert!(pids.into_iter().all(|pid| !is_running(pid)));
 }
 
-/// Without it a killed `dev` would leave a whole group behind.
 #[tokio::test]
-async fn a_killed_dev_takes_its_processes_along() {
+async fn killing_dev_stops_all_child_processes() {
     let directory = tempfile::tempdir().unwrap();
     let mut child = dev(directory.path(), free_port(), &[]);
     let pids = processes(&mut child, 4);
     child.kill().unwrap();
     child.wait().unwrap();
-    within(Duration::from_secs(20), "the end of all", || pids.iter().all(|pid| !runs(*pid))).await;
+    within(Duration::from_secs(20), "the exit of all child processes", || {
+        pids.iter().all(|pid| !is_running(*pid))
+    })
+    .await;
 }
 
-/// Without it the benchmark of the controllers could time nothing, or a fleet that has not come to rest.
 #[test]
-fn the_controllers_are_timed_without_a_group() {
+fn bench_controllers_reports_timings_without_a_group() {
     let arguments = ["bench", "controllers", "--nodes", "60", "--pools", "10", "--passes", "2"];
-    let told = run(&[&arguments[..], &["-o", "json"]].concat());
-    assert!(told.status.success(), "{}", text(&told.stderr));
-    let told: serde_json::Value = serde_json::from_slice(&told.stdout).unwrap();
-    assert_eq!((told["nodes"].as_u64(), told["pools"].as_u64()), (Some(60), Some(10)));
-    let passes = told["passes"].as_array().unwrap();
+    let result = run(&[&arguments[..], &["-o", "json"]].concat());
+    assert!(result.status.success(), "{}", text(&result.stderr));
+    let result: serde_json::Value = serde_json::from_slice(&result.stdout).unwrap();
+    assert_eq!((result["nodes"].as_u64(), result["pools"].as_u64()), (Some(60), Some(10)));
+    let passes = result["passes"].as_array().unwrap();
     assert_eq!(passes[0]["controller"], "all");
     let names: Vec<_> = passes.iter().filter_map(|pass| pass["controller"].as_str()).collect();
     for name in ["autoscaler", "provisioner", "lost-nodes", "replacer", "orphans", "digest"] {
@@ -332,9 +340,8 @@ fn the_controllers_are_timed_without_a_group() {
     assert!(passes.iter().all(|pass| pass["cpu_ms"].as_f64() > Some(0.0)), "{passes:?}");
 }
 
-/// Without it a policy could only be tried on a fleet, or a wrong one not be told from a right one by a script.
 #[test]
-fn policies_are_checked_and_tried_offline() {
+fn policy_validate_and_test_work_offline() {
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         let path = directory.path().join(name);
@@ -359,16 +366,16 @@ fn policies_are_checked_and_tried_offline() {
         (&["policy", "test", "-f", &good, "--event", &events], 0, "unhealthy"),
         (&["policy", "test"], 0, "critical-temperature"),
     ];
-    for (arguments, code, said) in table {
+    for (arguments, code, expected) in table {
         let output = run(arguments);
         let all = text(&output.stdout) + &text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{arguments:?}: {all}");
-        assert!(all.contains(said), "{arguments:?}: {all}");
+        assert!(all.contains(expected), "{arguments:?}: {all}");
     }
-    let told = run(&["policy", "test", "-f", &good, "--event", &events, "-o", "json"]);
-    let told: serde_json::Value = serde_json::from_slice(&told.stdout).unwrap();
-    let results: Vec<_> = told.as_array().unwrap().iter().map(|one| &one["result"]).collect();
+    let result = run(&["policy", "test", "-f", &good, "--event", &events, "-o", "json"]);
+    let result: serde_json::Value = serde_json::from_slice(&result.stdout).unwrap();
+    let results: Vec<_> = result.as_array().unwrap().iter().map(|one| &one["result"]).collect();
     assert_eq!(results, ["HEALTH_STATUS_HEALTHY", "HEALTH_STATUS_UNHEALTHY"]);
-    assert_eq!(told[1]["rule"], "second");
-    assert!(told[1]["time_us"].as_f64() > Some(0.0), "{told}");
+    assert_eq!(result[1]["rule"], "second");
+    assert!(result[1]["time_us"].as_f64() > Some(0.0), "{result}");
 }

@@ -1,20 +1,19 @@
 #!/usr/bin/env bash
-# Upgrades a running `navarch dev` of an earlier release, as a person would: with a configuration file of two pools, the agent of
-# this machine joined, and one replica after the other on the new program. Without it an upgrade could work under the harness
-# and fail by hand.
+# Upgrades a running `navarch dev` from an earlier release by hand, without the chaos harness. The group has two pools
+# and an agent on this machine. Replicas restart on the new binary one at a time.
 #
-#   tests/dev_upgrade.sh [COMMIT]      # of an earlier release; 2570083 where nothing is said
+#   tests/dev_upgrade.sh [COMMIT]      # commit of the earlier release; default 2570083
 #
-# Takes the program that NAVARCH names, else target/release/navarch.
+# Uses the binary in NAVARCH, or target/release/navarch.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ "${1:-}" != --apart ]; then
-    program=$(realpath "${NAVARCH:-target/release/navarch}")
-    [ -x "$program" ] || { echo "dev_upgrade: there is no program $program; build it, or name one with NAVARCH" >&2 && exit 2; }
+    binary=$(realpath "${NAVARCH:-target/release/navarch}")
+    [ -x "$binary" ] || { echo "dev_upgrade: binary $binary not found; build it, or set NAVARCH" >&2 && exit 2; }
     old=$(tests/released/build.sh "${1:-2570083}")
-    # Its ports are taken by nobody else there, and nothing outlives it.
-    exec unshare --net --pid --fork --kill-child --mount-proc "$0" --apart "$old" "$program"
+    # New network and PID namespaces prevent port conflicts and leftover processes.
+    exec unshare --net --pid --fork --kill-child --mount-proc "$0" --apart "$old" "$binary"
 fi
 old=$2 new=$3
 ip link set lo up
@@ -23,22 +22,22 @@ dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 export XDG_CONFIG_HOME=$dir/config NAVARCH_SERVER=127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053
 unset NAVARCH_AUTH_TOKEN NAVARCH_AGENT_TOKEN
-say() { printf 'dev_upgrade: %3s s: %s\n' "$SECONDS" "$1"; }
+progress() { printf 'dev_upgrade: %3s s: %s\n' "$SECONDS" "$1"; }
 fail() {
-    say "FAILED: $1"
-    tail -n 20 "$dir/said" "$dir/log"
+    progress "FAILED: $1"
+    tail -n 20 "$dir/output" "$dir/log"
     exit 1
 }
 await() {
     local what=$1 until=$((SECONDS + 60))
     shift
-    until "$@" >"$dir/said" 2>&1; do
-        [ "$SECONDS" -lt "$until" ] || fail "waited a minute in vain: $what"
+    until "$@" >"$dir/output" 2>&1; do
+        [ "$SECONDS" -lt "$until" ] || fail "timed out after 60 s waiting for: $what"
         sleep 0.3
     done
 }
 navarch() { "$new" --timeout 5s "$@"; }
-# Both pools are at their minimum, and no machine was ever bought beside these.
+# Succeeds if both pools are at their minimum size and no other instance was ever launched.
 at_minimum() {
     [ "$(navarch instance list --state running --output name | wc -l)" -eq 5 ] &&
         [ "$(navarch instance list --output name | wc -l)" -eq 5 ]
@@ -54,9 +53,9 @@ await "the pools are at their minimum" at_minimum
 "$dir/navarch" agent --node-id this-machine >"$dir/agent" 2>&1 </dev/null &
 agent=$!
 await "the agent has joined" agent_is_active
-say "$("$old" version --output name) serves two pools, and this machine's agent has joined"
+progress "$("$old" version --output name) serves two pools, and this machine's agent has joined"
 
-# A new file under the old name: running programs keep theirs.
+# Replace the binary by renaming, so that running processes keep the old file.
 install "$new" "$dir/navarch.new" && mv "$dir/navarch.new" "$dir/navarch"
 leader=$(navarch status --output name)
 for replica in $(printf 'r1\nr2\nr3\n' | grep -vx "$leader") "$leader"; do
@@ -64,13 +63,13 @@ for replica in $(printf 'r1\nr2\nr3\n' | grep -vx "$leader") "$leader"; do
     kill -TERM "$before"
     await "$replica is back" is_ready "$replica" "$before"
     at_minimum || fail "the pools have changed"
-    agent_is_active >/dev/null || fail "the agent is gone"
-    say "$replica runs $(navarch version --output name)"
+    agent_is_active >/dev/null || fail "the agent is no longer active"
+    progress "$replica runs $(navarch version --output name)"
 done
 navarch replica list
-navarch replica level --raise >"$dir/said" 2>&1 || fail "the level is not raised"
-navarch pool pause training --for 1h >"$dir/said" 2>&1 || fail "a feature of the new level is refused"
+navarch replica level --raise >"$dir/output" 2>&1 || fail "the level is not raised"
+navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a feature of the new level is refused"
 at_minimum || fail "the pools have changed"
 kill -INT "$agent" "$dev"
-wait "$dev" || fail "dev ended with code $?"
-say "upgraded: level 1, five machines bought in all, the agent never gone"
+wait "$dev" || fail "dev exited with code $?"
+progress "upgraded: level 1, five instances launched in total, and the agent stayed active"

@@ -1,7 +1,6 @@
-"""A hook of mkdocs (see mkdocs.yml): brings README.md and every file outside of docs/ that a page links to into the site.
+"""MkDocs hook (see mkdocs.yml) that adds README.md and every linked file outside docs/ to the site.
 
-In the repository docs/ is a folder beside the others; on the site its pages are at the top. So links lose their `../`
-and `docs/`, and lead to the same files.
+On the site, the pages of docs/ are at the top level, so `../` and `docs/` are removed from links.
 """
 
 import posixpath
@@ -24,7 +23,7 @@ def on_files(files, config):
             continue
         seen.add(name)
         if not name.startswith("docs/"):
-            # Pages that only others link to need no place in the navigation.
+            # Pages that are only linked from other pages are left out of the navigation.
             level = InclusionLevel.INCLUDED if name == "README.md" else InclusionLevel.NOT_IN_NAV
             files.append(File.generated(config, name, abs_src_path=str(path), inclusion=level))
         if path.suffix == ".md":

@@ -1,4 +1,4 @@
-//! A replica inside another program, whose parts misbehave.
+//! Tests of a replica embedded in another program with misbehaving plugins.
 
 use std::{
     sync::{
@@ -28,11 +28,11 @@ providers: {cloud: {type: fake}}
 pools: {training: {provider: cloud, instance_type: h100-8x, min_nodes: 0, max_nodes: 1}}
 "#;
 
-/// Decides for as long as it is let.
+/// An autoscaler that blocks in `decide` until the test releases it.
 struct Busy {
     begins: Mutex<Sender<()>>,
     ends: Mutex<Receiver<()>>,
-    /// Set where it was never let.
+    /// Set if `decide` timed out before the test released it.
     stuck: Arc<AtomicBool>,
 }
 
@@ -46,7 +46,7 @@ impl Autoscaler for Busy {
     }
 
     fn decide(&self, view: &PoolView) -> Decision {
-        // Once the test is over, nobody waits any more.
+        // The send fails only after the test has finished.
         let _ = self.begins.lock().unwrap_or_else(PoisonError::into_inner).send(());
         let end = self.ends.lock().unwrap_or_else(PoisonError::into_inner).recv_timeout(LIMIT);
         if end == Err(RecvTimeoutError::Timeout) {
@@ -56,10 +56,10 @@ impl Autoscaler for Busy {
     }
 }
 
-/// Without it calls would wait while a controller goes over a large fleet: those that other replicas relay, and all of them
-/// where a program has one thread for everything, as this test.
+/// The single-threaded runtime is the worst case: a controller that shared the thread would block
+/// every call.
 #[tokio::test(flavor = "current_thread")]
-async fn a_busy_controller_holds_up_no_call() {
+async fn blocked_controller_does_not_delay_api_calls() {
     let directory = tempfile::tempdir().unwrap();
     let (begins, begun) = channel();
     let (end, ends) = channel();
@@ -80,7 +80,7 @@ async fn a_busy_controller_holds_up_no_call() {
         let request = GetPoolRequest { name: "training".to_owned() };
         client.call::<GetPool>(request, &CallOptions::within(LIMIT)).await.unwrap();
         assert!(!stuck.load(Ordering::Relaxed), "the call waited for the controller");
-        // From here on it is let at once.
+        // Dropping the sender makes all further `decide` calls return immediately.
         drop(end);
         stop.cancel();
     };

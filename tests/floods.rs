@@ -1,4 +1,5 @@
-//! Floods against a replica as it is run: it serves others meanwhile, its memory stays within bounds, and it recovers.
+//! Floods a real server process, and checks that it keeps serving other clients with bounded
+//! memory.
 
 use std::{
     fs,
@@ -21,15 +22,15 @@ use crate::raw::*;
 const GET: &str = "/navarch.ControlPlaneService/GetNode";
 const JSON: &str = "application/json";
 
-/// What all floods together may add to the most that the process ever held: far above what it takes, far below what they would
-/// fill if what they send were kept.
-const MOST_ADDED: u64 = 400 << 20;
-/// What ends a test that waits in vain.
-const TOO_LONG: Duration = Duration::from_secs(60);
-/// Packed, it is 64 KB.
+/// The allowed growth of the server's peak memory. It is far above normal use, and far below what
+/// buffering the floods would take.
+const MAX_MEMORY_GROWTH: u64 = 400 << 20;
+/// The timeout after which a waiting test fails.
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// The uncompressed size of the gzip bomb, which compresses to 64 KB.
 const BOMB: usize = 64 << 20;
 
-/// A group of one, in a process of its own; ends with this value.
+/// A single-replica group in a child process, which is killed on drop.
 struct Process {
     child: Child,
     address: SocketAddr,
@@ -46,7 +47,7 @@ impl Drop for Process {
 
 impl Process {
     async fn start() -> Self {
-        // Free a moment ago; nobody else is given it so soon.
+        // The port is released again, but the system is unlikely to reassign it this soon.
         let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let data = tempfile::tempdir().unwrap();
         let (address, peers) = (free(), free());
@@ -63,7 +64,7 @@ impl Process {
         .unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
         command.args(["server", "--exit-with-parent", "--config"]).arg(&config);
-        // Its standard input ends with this process.
+        // The server exits when this process ends and closes its standard input.
         command.stdin(Stdio::piped());
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -72,23 +73,23 @@ impl Process {
         let clock = Clock::system();
         let serving = async {
             while !process.serves().await {
-                assert!(process.child.try_wait().unwrap().is_none(), "the replica has ended");
+                assert!(process.child.try_wait().unwrap().is_none(), "the replica exited");
                 clock.sleep(Duration::from_millis(20)).await;
             }
         };
-        clock.timeout(TOO_LONG, serving).await.expect("it serves");
+        clock.timeout(TIMEOUT, serving).await.expect("the replica must start serving");
         process
     }
 
-    /// Whether it answers a read that goes through agreement.
+    /// Returns whether the replica serves a linearizable read.
     async fn serves(&self) -> bool {
         let request = self.client.post(format!("http://{}{GET}", self.address));
         let request = request.header("content-type", JSON).body(r#"{"nodeId":"m0"}"#);
-        let answer = request.timeout(TOO_LONG).send().await;
+        let answer = request.timeout(TIMEOUT).send().await;
         answer.is_ok_and(|answer| answer.status() == 404)
     }
 
-    /// The most memory that it ever held, in bytes.
+    /// Returns the peak resident memory of the process, in bytes.
     fn peak(&self) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
@@ -104,25 +105,25 @@ fn reset(stream: u32) -> Vec<u8> {
     frame(RST_STREAM, 0, stream, &8_u32.to_be_bytes())
 }
 
-/// What is written again and again, until the server has had enough or the rounds are over.
+/// A traffic pattern that is sent for `rounds` rounds, or until the server stops reading.
 struct Flood {
     name: &'static str,
     rounds: u32,
     bytes: fn(u32) -> Vec<u8>,
 }
 
-/// 64 calls of a round, each with what comes after it.
+/// Returns the frames that open one round's 64 calls, each followed by the frames from `then`.
 fn calls(round: u32, then: impl Fn(u32) -> Vec<u8>) -> Vec<u8> {
     let streams = (0..64).map(|one| 1 + 2 * (round * 64 + one));
     streams.flat_map(|stream| [call(stream), then(stream)].concat()).collect()
 }
 
-/// Calls that cost more to answer, or to take back, than to make.
+/// Returns floods of calls that cost the server more to handle or cancel than they cost to send.
 fn floods_of_calls() -> [Flood; 4] {
     [
-        Flood { name: "calls taken back", rounds: 40, bytes: |round| calls(round, reset) },
+        Flood { name: "canceled calls", rounds: 40, bytes: |round| calls(round, reset) },
         Flood {
-            name: "whole calls taken back",
+            name: "complete calls that are canceled",
             rounds: 30,
             bytes: |round| {
                 let whole = |stream| frame(DATA, END_STREAM, stream, b"{\"nodeId\":\"m0\"}");
@@ -130,7 +131,7 @@ fn floods_of_calls() -> [Flood; 4] {
             },
         },
         Flood {
-            name: "calls that break the rules",
+            name: "calls with protocol errors",
             rounds: 30,
             bytes: |round| calls(round, |stream| frame(WINDOW_UPDATE, 0, stream, &[0; 4])),
         },
@@ -145,7 +146,7 @@ fn floods_of_calls() -> [Flood; 4] {
     ]
 }
 
-/// Frames that ask for nothing.
+/// Returns floods of frames that never form a complete request.
 fn floods_of_frames() -> [Flood; 7] {
     fn fill() -> Vec<u8> {
         block(&[("x", &[b'y'; 12_000])])
@@ -157,9 +158,9 @@ fn floods_of_frames() -> [Flood; 7] {
         flood("priorities", |round| {
             frame(PRIORITY, 0, 3 + 2 * round, &[0, 0, 0, 0, 9]).repeat(200)
         }),
-        flood("frames that nobody knows", |_| frame(0x77, 0, 0, &[1; 100]).repeat(100)),
+        flood("unknown frame types", |_| frame(0x77, 0, 0, &[1; 100]).repeat(100)),
         flood("window updates", |_| frame(WINDOW_UPDATE, 0, 0, &[0, 0, 0, 1]).repeat(200)),
-        flood("data without bytes", |round| match round {
+        flood("empty data frames", |round| match round {
             0 => call(1),
             _ => frame(DATA, 0, 1, &[]).repeat(200),
         }),
@@ -170,9 +171,8 @@ fn floods_of_frames() -> [Flood; 7] {
     ]
 }
 
-/// Without it one client could take a replica from all others, by what it costs to answer it or to remember it.
 #[tokio::test]
-async fn a_flood_costs_its_sender_alone() {
+async fn floods_do_not_block_other_clients_or_exhaust_memory() {
     let process = Arc::new(Process::start().await);
     let before = process.peak();
     for Flood { name: flood, rounds, bytes } in
@@ -183,7 +183,7 @@ async fn a_flood_costs_its_sender_alone() {
         let served = tokio::spawn(async move {
             let mut served = 0;
             while !until.load(Ordering::Relaxed) || served == 0 {
-                assert!(beside.serves().await, "others are not served");
+                assert!(beside.serves().await, "other clients are not served");
                 served += 1;
             }
         });
@@ -192,7 +192,7 @@ async fn a_flood_costs_its_sender_alone() {
                 let address = process.address;
                 tokio::spawn(async move {
                     let mut raw = Raw::open(address, &[]).await;
-                    // What the server says is never read, as of a sender that does not care.
+                    // A flooding client never reads the server's responses.
                     for round in 0..rounds {
                         let sending = raw.write_if_room(&bytes(round)).await;
                         if !sending {
@@ -209,13 +209,12 @@ async fn a_flood_costs_its_sender_alone() {
         served.await.unwrap_or_else(|error| panic!("{flood}: {error}"));
         let added = process.peak().saturating_sub(before);
         println!("{flood}: {} MiB", added >> 20);
-        assert!(added < MOST_ADDED, "{flood}: {added} bytes");
+        assert!(added < MAX_MEMORY_GROWTH, "{flood}: {added} bytes");
     }
 }
 
-/// Without it a few requests of 64 KB could make a replica hold gigabytes at once.
 #[tokio::test]
-async fn packed_bodies_are_unpacked_a_few_at_a_time() {
+async fn concurrent_gzip_bombs_use_bounded_memory() {
     let process = Process::start().await;
     let before = process.peak();
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
@@ -227,11 +226,11 @@ async fn packed_bodies_are_unpacked_a_few_at_a_time() {
         request.body(bomb.clone()).send()
     };
     for answer in futures::future::join_all((0..12).map(send)).await {
-        // All spaces: within the limit, and no JSON.
+        // The body is all spaces, so it is within the size limit but is not valid JSON.
         assert_eq!(answer.unwrap().status(), 400);
     }
     assert!(process.serves().await);
     let added = process.peak().saturating_sub(before);
     println!("{} MiB", added >> 20);
-    assert!(added < MOST_ADDED, "{added} bytes");
+    assert!(added < MAX_MEMORY_GROWTH, "{added} bytes");
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Gives every fuzz target the inputs that are kept in `chaos/fuzz/corpus` and then mutated ones: `tests/fuzz.sh [INPUTS]`, 20,000 for
-# each unless said otherwise, from a seed that is new each time. An input that ends in a panic is kept there.
+# Runs every fuzz target on the corpus in `chaos/fuzz/corpus`, then on mutated inputs: `tests/fuzz.sh [INPUTS]`. The
+# default is 20,000 inputs per target, with a new seed for each run. Inputs that cause a panic are added to the corpus.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,6 +8,6 @@ export NAVARCH_FUZZ_CASES=${1:-20000}
 export NAVARCH_FUZZ_SEED=${NAVARCH_FUZZ_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "NAVARCH_FUZZ_CASES=$NAVARCH_FUZZ_CASES NAVARCH_FUZZ_SEED=$NAVARCH_FUZZ_SEED"
 cargo test --quiet --workspace --locked --no-fail-fast --lib --test fuzz_calls -- fuzz_ --nocapture
-# Random histories of the fleet, from the same seed.
+# Run the fleet's property tests with the same seed.
 PROPTEST_RNG_SEED=$NAVARCH_FUZZ_SEED PROPTEST_CASES=$((NAVARCH_FUZZ_CASES / 10)) \
     cargo test --quiet --workspace --locked --lib -- histories_keep_the_invariants

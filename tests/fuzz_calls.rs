@@ -1,4 +1,4 @@
-//! Every unary call of the public port, with messages that no client of ours would send, against a replica as it is run.
+//! Fuzzes every unary call of the public API against an in-process replica.
 
 use std::net::SocketAddr;
 
@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 const SERVICES: [&str; 2] = ["navarch.ControlPlaneService", "navarch.OperatorService"];
 
-/// A group of one, with a pool whose provider nobody answers for.
+/// Configuration of a single replica with one pool whose provider is unreachable.
 const FLEET: &str = r#"
 server: {address: "127.0.0.1:0"}
 cluster: {replica: r1, peer_address: "127.0.0.1:0"}
@@ -27,20 +27,21 @@ pools:
   a: {provider: cloud, instance_type: h100, region: eu, min_nodes: 0, max_nodes: 3}
 "#;
 
-/// A call in the making, as bytes that can be changed.
+/// One fuzzed call, encoded as protobuf so that the fuzzer can mutate it.
 #[derive(Clone, PartialEq, Message)]
 struct Call {
-    /// Which method, counted through.
+    /// Index into the list of methods, modulo its length.
     #[prost(uint32, tag = "1")]
     method: u32,
     #[prost(bytes = "vec", tag = "2")]
     message: Vec<u8>,
-    /// 0: as protobuf; 1: as the JSON of that message; else the bytes as they are are called JSON.
+    /// The encoding: 0 sends protobuf, 1 converts the message to JSON, and any other value sends
+    /// the raw bytes as JSON.
     #[prost(uint32, tag = "3")]
     codec: u32,
 }
 
-/// A replica in this process that serves until it is dropped.
+/// An in-process replica that serves until it is dropped.
 struct Replica {
     runtime: Runtime,
     address: SocketAddr,
@@ -61,11 +62,11 @@ impl Replica {
         let serving = runtime.spawn(async move {
             server.serve(CancellationToken::new()).await.unwrap();
         });
-        // A second one is refused, which leaves the first in place.
+        // The call fails harmlessly if a crypto provider is already installed.
         let _ = rustls::crypto::ring::default_provider().install_default();
         let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
         let replica = Self { runtime, address, client, serving, _data: data };
-        // It leads, and has its configuration, once its pool can be read.
+        // Once the pool can be read, the replica is the leader and has applied its configuration.
         while replica.post("navarch.OperatorService/GetPool", "json", b"{\"name\":\"a\"}").0 != 200
         {
             assert!(!replica.serving.is_finished());
@@ -78,9 +79,9 @@ impl Replica {
             let request = self.client.post(format!("http://{}/{path}", self.address));
             let request = request.header("content-type", format!("application/{codec}"));
             let request = request.header("connect-timeout-ms", "400").body(body.to_vec());
-            let response = request.send().await.expect("the connection holds");
+            let response = request.send().await.expect("the connection must stay open");
             let status = response.status().as_u16();
-            let body = response.bytes().await.expect("the answer is whole");
+            let body = response.bytes().await.expect("the response must be complete");
             (status, String::from_utf8_lossy(&body).into_owned())
         })
     }
@@ -93,7 +94,7 @@ fn methods(pool: &DescriptorPool) -> Vec<MethodDescriptor> {
     methods.into_iter().filter(|method| !method.is_server_streaming()).collect()
 }
 
-/// A message with something in every field.
+/// Builds a message with a value in every field.
 fn filled(descriptor: &MessageDescriptor, depth: usize) -> DynamicMessage {
     let mut message = DynamicMessage::new(descriptor.clone());
     for field in descriptor.fields() {
@@ -129,9 +130,8 @@ fn filled_field(field: &FieldDescriptor, depth: usize) -> Option<Value> {
     Some(if field.is_list() { Value::List(vec![value]) } else { value })
 }
 
-/// Without it one client's message could end a replica, and sent again, each of a group in turn.
 #[test]
-fn fuzz_calls_are_answered_or_refused() {
+fn fuzz_api_calls_never_crash_the_replica_or_return_500() {
     let replica = Replica::start();
     let pool = DescriptorPool::decode(navarch::proto::DESCRIPTORS).unwrap();
     let methods = methods(&pool);
@@ -159,7 +159,7 @@ fn fuzz_calls_are_answered_or_refused() {
         };
         let (status, text) = replica.post(&path, codec, &body);
         assert!(status != 500, "{path}: {text}");
-        assert!(!replica.serving.is_finished(), "{path} has ended the replica");
+        assert!(!replica.serving.is_finished(), "{path} crashed the replica");
     });
     let (status, text) = replica.post("navarch.OperatorService/GetFleetStatus", "json", b"{}");
     assert_eq!(status, 200, "{text}");

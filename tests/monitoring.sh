@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Checks deploy/monitoring: without it an alert could stay silent for ever, because a series got another name. Tests the
-# rules, parses each query of the dashboard, and looks for the series and the sections of the runbook that they name.
+# Checks deploy/monitoring, so that a renamed metric cannot silently disable an alert. Tests the rules, parses each
+# dashboard query, and verifies that the series and runbook sections they reference exist.
 #
 #     tests/monitoring.sh [FILE]
 #
-# FILE has the series, as `/metrics` answers. Without it, a group is started where all of them occur, with the program that
-# NAVARCH names, else with target/debug/navarch.
+# FILE contains the output of `/metrics`. If it is omitted, the script starts a group that exports every series, using
+# the binary in NAVARCH or target/debug/navarch.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 rules=deploy/monitoring/alerts.yaml
@@ -24,7 +24,7 @@ fail() {
     exit 1
 }
 
-# The dashboard's queries as rules, which promtool can parse.
+# Convert the dashboard's queries to recording rules, so that promtool can parse them.
 python3 - deploy/monitoring/dashboard.json >"$dir/queries.yaml" <<'PYTHON'
 import json
 import re
@@ -44,16 +44,17 @@ else
     echo "SKIPPED: the rules' tests: no promtool; tests/peers/install.sh installs it"
 fi
 
-# Each alert leads to a heading that is there.
+# Each runbook_url must point to an existing heading.
 links=$(sed -n 's/^ *runbook_url: //p' "$rules" | sort -u)
 [ -n "$links" ] || fail "no alert links to the runbook"
 for link in $links; do
     sed -n 's/^##* //p' "${link%#*}" | tr '[:upper:]' '[:lower:]' | tr -cd 'a-z0-9 \n-' | tr ' ' - |
-        grep -q -x -e "${link#*#}" || fail "$link leads nowhere"
+        grep -q -x -e "${link#*#}" || fail "$link points to a missing heading"
 done
 
 names() { grep -h -o 'navarch_[a-z_]*' "$@" | sort -u; }
-# Answers whether the series in $1 are all that are named; `missing` has the others. A histogram has no series of its name.
+# Succeeds if file $1 has every referenced series; writes the others to `missing`. Histograms are matched by their
+# _bucket series.
 complete() {
     sed -n 's/^\(navarch_[a-z_]*\).*/\1/p' "$1" | sed 'p; s/_bucket$//' | sort -u >"$dir/there"
     comm -23 "$dir/named" "$dir/there" >"$dir/missing"
@@ -66,9 +67,10 @@ if [ -n "$given" ]; then
     exit
 fi
 
-# A group with backups, an overridden breaker, and a pool whose provider refuses orders: its address is the replica's own.
-program=$(realpath "${NAVARCH:-target/debug/navarch}")
-[ -x "$program" ] || fail "there is no program $program: build it, or name another one in NAVARCH"
+# Start a group with backups, an overridden breaker, and a pool whose launches fail (its provider URL points at the
+# replica).
+binary=$(realpath "${NAVARCH:-target/debug/navarch}")
+[ -x "$binary" ] || fail "binary $binary not found: build it, or set NAVARCH"
 unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY NAVARCH_SERVER NAVARCH_AUTH_TOKEN
 port=$((RANDOM % 10000 + 20000))
 cat >"$dir/fleet.yaml" <<FLEET
@@ -83,18 +85,18 @@ pools:
   training: {provider: fake, instance_type: h100-8x, region: local, min_nodes: 1, max_nodes: 2}
   held: {provider: refusing, instance_type: h100-8x, region: local, min_nodes: 1, max_nodes: 2}
 FLEET
-"$program" dev --config "$dir/fleet.yaml" --replicas 1 --port "$port" --data-dir "$dir/data" --exit-after 120s \
+"$binary" dev --config "$dir/fleet.yaml" --replicas 1 --port "$port" --data-dir "$dir/data" --exit-after 120s \
     >"$dir/log" 2>&1 </dev/null &
 dev=$!
 deadline=$((SECONDS + 100))
-until [ -e "$dir/overridden" ] && curl -fsS "http://127.0.0.1:$port/metrics" >"$dir/series" 2>"$dir/said" &&
+until [ -e "$dir/overridden" ] && curl -fsS "http://127.0.0.1:$port/metrics" >"$dir/series" 2>"$dir/output" &&
     complete "$dir/series"; do
     if [ "$SECONDS" -gt "$deadline" ] || ! kill -0 "$dev" 2>/dev/null; then
-        tail -n 20 "$dir/log" "$dir/said"
-        fail "the program lacks $(paste -s -d ' ' "$dir/missing")"
+        tail -n 20 "$dir/log" "$dir/output"
+        fail "navarch does not export $(paste -s -d ' ' "$dir/missing")"
     fi
-    [ -e "$dir/overridden" ] || ! "$program" --server "127.0.0.1:$port" breaker override fleet --for 1h \
-        --reason "a test" >"$dir/said" 2>&1 || touch "$dir/overridden"
+    [ -e "$dir/overridden" ] || ! "$binary" --server "127.0.0.1:$port" breaker override fleet --for 1h \
+        --reason "a test" >"$dir/output" 2>&1 || touch "$dir/overridden"
     sleep 0.5
 done
-echo "monitoring: the program has all $(wc -l <"$dir/named") series"
+echo "monitoring: navarch exports all $(wc -l <"$dir/named") series"

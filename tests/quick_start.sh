@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the README and the quick start to their end, as a new user would: the main command, then each line of the walks.
-# Takes the program that NAVARCH names, else builds it. Ends by itself and leaves nothing running.
+# Runs the README and the quick start as a new user would: the main command, then each command in the walkthroughs.
+# Uses the binary in NAVARCH, or builds one. Leaves no process running.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,7 +16,7 @@ fail() {
     cat "$dir/out" "$dir/err"
     exit 1
 }
-# The README's own main command, as it stands there; only where the data goes and when it ends is added.
+# Use the README's main command verbatim. Only --data-dir and --exit-after are added.
 main=$(sed -n 's/^\$ \(cargo run .* dev\)$/\1/p' README.md | sed -n 1p)
 [ -n "$main" ] || { echo "README.md lacks the main command"; exit 1; }
 
@@ -26,25 +26,25 @@ if [ -z "${NAVARCH:-}" ]; then
 fi
 PATH="$(dirname "$(realpath "$NAVARCH")"):$PATH"
 export PATH
-# What `cargo run` becomes once it has built the program.
+# Replace `cargo run` with the binary that is already built.
 main=${main/cargo run --/navarch}
 $main --data-dir "$dir/data" --exit-after 120s >"$dir/out" 2>"$dir/err" &
 dev=$!
 
-# Every port serves, and the first machines have registered.
+# Wait until every replica serves and the first nodes have registered.
 for port in 50051 50052 50053; do
     for attempt in $(seq 150); do
-        kill -0 "$dev" 2>/dev/null || fail "dev ended"
+        kill -0 "$dev" 2>/dev/null || fail "dev exited unexpectedly"
         [ -z "$(navarch -s "127.0.0.1:$port" list -o name 2>/dev/null)" ] || break
         [ "$attempt" -lt 150 ] || fail "port $port lists no node"
         sleep 0.2
     done
 done
 
-# The walks, line by line. Their data lies here, and not where the pages would have it.
+# Extract the walkthrough commands, and point their data directory at the temporary one.
 for page in README.md docs/quick-start.md; do
     sed -n '/<!-- walk -->/,/<!-- \/walk -->/s/^\$ //p' "$page" | sed "s|navarch-dev/|$dir/data/|" >"$dir/page"
-    [ -s "$dir/page" ] || fail "$page has no walk"
+    [ -s "$dir/page" ] || fail "$page has no <!-- walk --> section"
     cat "$dir/page" >>"$dir/walk"
 done
 while IFS= read -r line; do
@@ -57,7 +57,7 @@ while IFS= read -r line; do
 done <"$dir/walk"
 
 kill -TERM "$dev"
-wait "$dev" || fail "dev did not end well"
+wait "$dev" || fail "dev exited with an error"
 dev=
 if pgrep -f "$dir/data" >/dev/null; then
     pgrep -fa "$dir/data"

@@ -1,4 +1,4 @@
-//! `navarch sim` as a person runs it: every scenario that comes with it, and what it says of mistakes.
+//! End-to-end tests of `navarch sim`: the built-in scenarios, reports and error messages.
 
 use std::{
     fs,
@@ -36,9 +36,8 @@ assertions: {assertions}
     )
 }
 
-/// Without it a scenario that comes with the program could fail, or take longer than anybody waits.
 #[test]
-fn every_shipped_scenario_holds() {
+fn all_built_in_scenarios_pass() {
     let files = fs::read_dir("deploy/scenarios").unwrap().map(|entry| entry.unwrap().path());
     let mut files: Vec<_> = files.map(|path| path.to_str().unwrap().to_owned()).collect();
     files.sort_unstable();
@@ -48,7 +47,7 @@ fn every_shipped_scenario_holds() {
     let stems = files.iter().map(|file| Path::new(file).file_stem().unwrap().to_str().unwrap());
     assert_eq!(names, stems.collect::<Vec<_>>(), "each file is listed, under its own name");
     let mut arguments = vec!["sim", "run", "-o", "json"];
-    // The month takes an optimised build: `.ci/run --long` plays it.
+    // `a-month` needs an optimized build, so `.ci/run --long` runs it instead.
     arguments
         .extend(files.iter().map(String::as_str).filter(|file| !file.ends_with("a-month.yaml")));
     let output = navarch(&arguments);
@@ -61,9 +60,8 @@ fn every_shipped_scenario_holds() {
     assert!(output.status.success());
 }
 
-/// Without it a run could not be repeated, or every seed would be the same.
 #[test]
-fn a_seed_repeats_its_run() {
+fn same_seed_gives_same_event_log_and_other_seed_differs() {
     let hash = |name: &str, seed: &str| {
         let run = json(&navarch(&["sim", "run", name, "--seed", seed, "-o", "json"]));
         run["journal_hash"].as_str().unwrap().to_owned()
@@ -74,9 +72,8 @@ fn a_seed_repeats_its_run() {
     }
 }
 
-/// Without it a failed assertion would look like success, or a report would miss what failed.
 #[test]
-fn a_failed_assertion_ends_with_code_1_and_is_reported() {
+fn failed_assertion_exits_with_code_1_and_appears_in_reports() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("tiny.yaml");
     let wrong = "[{machines_bought: 3}, {at: 0s, within: 1m, pool: {name: training, size: 2}}]";
@@ -93,16 +90,18 @@ fn a_failed_assertion_ends_with_code_1_and_is_reported() {
         assert!(page.contains(expected), "{expected}\n{page}");
     }
     for foreign in ["<script", "src=", "href=", "url("] {
-        assert!(!page.contains(foreign), "the page needs {foreign}");
+        assert!(
+            !page.contains(foreign),
+            "the report must be self-contained, but contains {foreign}"
+        );
     }
     let run: Value =
         serde_json::from_slice(&fs::read(report.join("report.json")).unwrap()).unwrap();
     assert_eq!((&run["passed"], &run["machines_bought"]), (&Value::Bool(false), &Value::from(2)));
 }
 
-/// Without it a mistake would have to be searched for.
 #[test]
-fn mistakes_are_usage_errors_that_point_at_their_place() {
+fn invalid_scenario_exits_with_code_2_and_shows_position() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("wrong.yaml");
     fs::write(&file, scenario("2m", "[{machines_bougt: 3}]")).unwrap();
@@ -120,9 +119,8 @@ fn mistakes_are_usage_errors_that_point_at_their_place() {
     assert!(output.status.success() && text(&output.stdout).contains("1 assertions in 2m"));
 }
 
-/// Without it somebody could wait a day for a scenario that was meant for a clock that does not wait.
 #[test]
-fn a_scenario_that_takes_long_is_not_played_live_unasked() {
+fn live_mode_rejects_long_scenario_without_longest_flag() {
     let output = navarch(&["sim", "run", "live-smoke", "scheduled-day", "--live"]);
     let error = text(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{error}");
@@ -132,17 +130,22 @@ fn a_scenario_that_takes_long_is_not_played_live_unasked() {
     );
 }
 
-/// Without it `navarch cost` would tell another sum than the cloud's bill.
 #[test]
-fn costs_are_what_the_cloud_says() {
+fn accounted_cost_matches_the_simulated_cloud_bill() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("two-days.yaml");
     fs::write(&file, TWO_DAYS).unwrap();
     let run = json(&navarch(&["sim", "run", "-o", "json", file.to_str().unwrap()]));
-    let (bill, books) =
+    let (bill, accounted) =
         (run["dollars_spent"].as_f64().unwrap(), run["dollars_accounted"].as_f64().unwrap());
-    assert!((bill - books).abs() < 0.01, "the cloud says {bill}, the group {books}");
-    assert!(run["machines_bought"].as_u64().unwrap() > 8, "some have ended");
+    assert!(
+        (bill - accounted).abs() < 0.01,
+        "the cloud billed {bill}, the group accounted {accounted}"
+    );
+    assert!(
+        run["machines_bought"].as_u64().unwrap() > 8,
+        "some machines must have been terminated"
+    );
 }
 
 const TWO_DAYS: &str = "\
@@ -168,7 +171,8 @@ config:
 assertions: [{at: 47h, within: 1h, spending: {min: 1000}}]
 ";
 
-/// Plays two jobs of 8 machines, or 64 GPUs, at a high rate of failures.
+/// Runs a scenario with two training jobs of 8 machines (64 GPUs) each, and returns the JSON
+/// output.
 fn training(duration: &str, further: &str, flags: &[&str]) -> Value {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("jobs.yaml");
@@ -201,9 +205,8 @@ fn failures(rate: u32) -> String {
     format!("failures: {{per_1000_node_days: {rate}, kinds: {{{kinds}}}}}\n")
 }
 
-/// Without it the comparison could count hours that nobody lost, or spares come late.
 #[test]
-fn strategies_meet_the_same_failures() {
+fn compared_strategies_see_same_failures_and_spares_wait_least() {
     let compared = training("240h", &format!("{}spares: 2", failures(50)), &["--compare"]);
     let [by_hand, replacement, repair, spares] = &compared["runs"].as_array().unwrap()[..] else {
         panic!("{compared}")
@@ -211,7 +214,8 @@ fn strategies_meet_the_same_failures() {
     let count = by_hand["jobs"]["failures"].as_f64().unwrap();
     assert!(count >= 5.0, "{compared:#}");
     let waiting = |run| lost(run, "total") - lost(run, "restart") - lost(run, "checkpoint");
-    // By hand, each failure stops 64 GPUs for an hour. Each restart takes a tenth of an hour.
+    // With manual repair, each failure stops 64 GPUs for an hour. Each restart takes a tenth of an
+    // hour.
     assert!((waiting(by_hand) / count - 64.0).abs() < 0.2, "{compared:#}");
     for run in [by_hand, replacement, repair, spares] {
         assert_eq!(run["jobs"]["failures"], by_hand["jobs"]["failures"]);
@@ -223,9 +227,8 @@ fn strategies_meet_the_same_failures() {
     assert!((60_000..=95_000).contains(&delay_ms), "a heartbeat time-out and 5 s: {delay_ms}");
 }
 
-/// Without it the large steps that make a month quick could change its result.
 #[test]
-fn skipping_idle_time_keeps_the_result() {
+fn skipping_idle_time_changes_lost_gpu_hours_by_under_2_percent() {
     let play = |skips| training("8h", &format!("{}skip_idle_time: {skips}", failures(1_000)), &[]);
     let (quick, exact) = (play(true), play(false));
     assert!(
@@ -236,15 +239,14 @@ fn skipping_idle_time_keeps_the_result() {
     );
 }
 
-/// Without it `navarch cost` could drift from the cloud's bill over a month.
 #[test]
-fn the_cost_of_a_month_is_right_to_the_cent() {
+fn accounted_cost_of_a_month_matches_cloud_bill_to_the_cent() {
     let scaling = "timeline: [{at: 100h, scale: {pool: training, nodes: 18}}, {at: 333h, scale: {pool: training, nodes: 16}}]";
     let run = training("720h", &format!("{}{scaling}", failures(20)), &[]);
-    let [bill, books] =
+    let [bill, accounted] =
         ["dollars_spent", "dollars_accounted"].map(|key| run[key].as_f64().unwrap());
     assert!(
-        bill > 100_000.0 && (bill - books).abs() < 0.01,
-        "the cloud says {bill}, the group {books}"
+        bill > 100_000.0 && (bill - accounted).abs() < 0.01,
+        "the cloud billed {bill}, the group accounted {accounted}"
     );
 }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Verifies the units in deploy/systemd without a running systemd: a mistyped directive is ignored by systemd, so that
-# a unit that looks confined would not be.
+# Verifies the units in deploy/systemd without a running systemd. systemd ignores mistyped directives, so a typo
+# could silently disable part of the sandbox.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,12 +8,12 @@ if ! command -v systemd-analyze >/dev/null; then
     echo "systemd: SKIPPED: no systemd-analyze; it comes with the package systemd"
     exit 0
 fi
-# Of ten; what is allowed beyond it needs a reason in the unit, and a change here.
+# Maximum exposure score of each unit, in tenths (0 to 100). Raising a limit needs a justification in the unit.
 most_exposed=(navarch.service=20 navarch-agent.service=30 navarch-repair@.service=60)
 
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
-# A root of its own, in which the program that the units start is there.
+# Build a temporary root that contains the executables that the units reference.
 mkdir -p "$root/usr/bin" "$root/usr/lib/systemd" "$root/etc/systemd/system"
 for units in /usr/lib/systemd/system /lib/systemd/system; do
     if [ -d "$units" ]; then
@@ -28,20 +28,20 @@ install -D deploy/systemd/navarch-repair "$root/usr/lib/navarch/navarch-repair"
 
 for entry in "${most_exposed[@]}"; do
     unit=${entry%=*}
-    # It ends with code 0 also where it warns of a directive that it does not know.
-    said=$(systemd-analyze verify --root="$root" "$unit" 2>&1) || { echo "systemd: $unit: $said"; exit 1; }
-    [ -z "$said" ] || { echo "systemd: $unit: $said"; exit 1; }
+    # `systemd-analyze verify` exits with 0 after warning about an unknown directive, so any output is a failure.
+    output=$(systemd-analyze verify --root="$root" "$unit" 2>&1) || { echo "systemd: $unit: $output"; exit 1; }
+    [ -z "$output" ] || { echo "systemd: $unit: $output"; exit 1; }
     if ! systemd-analyze security --help | grep -e --offline >/dev/null; then
         echo "systemd: $unit is well formed; SKIPPED: its exposure: this systemd-analyze has no --offline"
         continue
     fi
-    # Its threshold is in tenths.
+    # --threshold is in tenths of the exposure score.
     security=(systemd-analyze security --offline=true --root="$root" --no-pager)
-    told=$("${security[@]}" --threshold="${entry#*=}" "$unit") || {
-        printf '%s\nsystemd: %s is more exposed than it was\n' "$told" "$unit"
+    report=$("${security[@]}" --threshold="${entry#*=}" "$unit") || {
+        printf '%s\nsystemd: %s exceeds its exposure limit\n' "$report" "$unit"
         exit 1
     }
-    echo "systemd: $unit: $(tail -n 1 <<<"$told")"
+    echo "systemd: $unit: $(tail -n 1 <<<"$report")"
 done
 for unit in deploy/systemd/*.service; do
     [[ " ${most_exposed[*]} " == *" ${unit##*/}="* ]] || { echo "systemd: $unit is not verified"; exit 1; }

@@ -1,5 +1,5 @@
 name: anything
-about: Whatever the seed draws, one after the other.
+about: Injects a random sequence of faults, chosen by the seed.
 for: 120s
 load: {clients: 6, registers: 2}
 random:

@@ -1,5 +1,5 @@
 name: clocks
-about: The leader's wall clock jumps by an hour, to and fro, and trembles; time in the journal must not go back.
+about: The leader's wall clock jumps forward and back by an hour, then jitters. Event timestamps must not decrease.
 for: 30s
 load: {clients: 6, registers: 1}
 steps:

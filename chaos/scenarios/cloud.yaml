@@ -1,5 +1,5 @@
 name: cloud
-about: The cloud answers every request with one fault after the other, and is cut off; nothing may be bought twice, leaked, or ended for no reason.
+about: The cloud API fails in each way in turn, then becomes unreachable. No instance may be launched twice, leaked, or wrongly terminated.
 for: 179s
 machines: {least: 2, most: 6, change_every: 2s}
 steps:

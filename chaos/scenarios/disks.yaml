@@ -1,5 +1,5 @@
 name: disks
-about: Disks fail to sync, fill up, are slow, and flip a bit; who cannot trust its disk must end.
+about: Disks fail to sync, fill up, slow down, and flip a bit. A replica with an unreliable disk must exit.
 for: 45s
 load: {clients: 6, registers: 1}
 steps:

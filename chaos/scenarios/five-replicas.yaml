@@ -1,5 +1,5 @@
 name: five-replicas
-about: A majority ring, in which every replica sees a majority and no two the same, and a leader with one other on its side.
+about: Partitions five replicas so that each sees a different majority, then isolates the leader with one follower.
 for: 24s
 replicas: 5
 load: {clients: 5}

@@ -1,5 +1,5 @@
 name: kills
-about: Replicas die by kill -9, one, some and all of them, and come back with what they had.
+about: Kills one, a majority, and all replicas with SIGKILL. They must restart with their data.
 for: 20s
 load: {clients: 8, registers: 1}
 steps:

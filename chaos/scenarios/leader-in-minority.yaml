@@ -1,5 +1,5 @@
 name: leader-in-minority
-about: A leader is left with less than half of the group while clients still reach it; it must not answer what is no longer so.
+about: The leader is partitioned into a minority while clients can still reach it. It must not serve stale reads.
 for: 20s
 load: {clients: 6, registers: 2}
 steps:

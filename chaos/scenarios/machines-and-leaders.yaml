@@ -1,5 +1,5 @@
 name: machines-and-leaders
-about: Leaders die in the middle of purchases, stand still, and are cut off, while machines come and go and nodes beat.
+about: Leaders are killed during launches, paused, and partitioned, while a pool scales and nodes send heartbeats.
 for: 60s
 machines: {least: 2, most: 6, change_every: 2s}
 steps:

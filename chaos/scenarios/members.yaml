@@ -1,5 +1,5 @@
 name: members
-about: Replicas are restarted in turn, wiped, and more of them join and leave, all under load.
+about: Replicas are restarted in turn, wiped, added, and removed, all under load.
 for: 50s
 load: {clients: 6, registers: 1}
 steps:

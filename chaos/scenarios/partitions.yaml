@@ -1,5 +1,5 @@
 name: partitions
-about: Every way of not hearing each other, one after the other.
+about: Injects each kind of network fault in turn.
 for: 60s
 load: {clients: 6, registers: 1}
 steps:

@@ -1,5 +1,5 @@
 name: pauses
-about: A leader stands still for longer than its lease and goes on as if it led, and links come and go.
+about: The leader is paused for longer than its lease and resumes as a stale leader. Links flap.
 for: 24s
 load: {clients: 6, registers: 2}
 steps:

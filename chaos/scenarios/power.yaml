@@ -1,5 +1,5 @@
 name: power
-about: Power fails, for one, two and all replicas; only what was synced is there afterwards, and an arbitrary part of the rest.
+about: One, two, and all replicas lose power. Synced writes survive, along with an arbitrary part of the unsynced writes.
 for: 30s
 load: {clients: 8, registers: 1}
 steps:

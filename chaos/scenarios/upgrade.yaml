@@ -1,5 +1,5 @@
 name: upgrade
-about: One follower tries a newer build. Then replica after replica goes to that build and back, and forward again; then the level of the group is raised.
+about: One follower runs a newer build. Then all replicas are upgraded, downgraded, and upgraded again in turn, and the feature level is raised.
 for: 60s
 machines: {least: 2, most: 6, change_every: 2s}
 steps:

@@ -1,10 +1,10 @@
 /*
- * Stands between a replica and its disk and wall clock (LD_PRELOAD). Levers and counters lie in one shared file, the
- * board, which the harness writes and reads while the replica runs; see board.rs for the same numbers. What the
- * replica does to files under its data directory is noted in a journal before it is done, with the bytes that it
- * replaces, so that a power cut can take back what was never synced; see journal.rs for the same layout.
+ * An LD_PRELOAD library that intercepts a replica's disk and wall clock calls. Fault switches and counters are in a
+ * shared control file (`board`), which the harness accesses while the replica runs; board.rs uses the same slot numbers.
+ * Each operation under the data directory is first recorded in a journal, with the bytes that it overwrites, so that a
+ * simulated power loss can undo unsynced changes; journal.rs and note.rs parse the same layout.
  *
- * All but the clock goes to the kernel directly: nothing here depends on which other library comes next.
+ * All calls except clock reads go directly to the kernel, so library load order does not matter.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -30,22 +30,22 @@
 #define PUBLIC __attribute__((visibility("default")))
 
 enum lever {
-    ATTACHED,       /* the process id, written here */
-    SYNC_ERROR,     /* errno of every sync; 0: none */
-    WRITE_ERROR,    /* errno of every write and creation; 0: none */
+    ATTACHED,       /* ID of the process that loaded the shim */
+    SYNC_ERROR,     /* errno with which every sync fails; 0 disables */
+    WRITE_ERROR,    /* errno with which every write and creation fails; 0 disables */
     SYNC_DELAY_US,
     WRITE_DELAY_US,
     CLOCK_OFFSET_MS, /* signed; added to the wall clock */
-    STROBE_MS,      /* the offset comes and goes with this period; 0: it stays */
-    FORGET_SYNCS,   /* 1: syncs are not noted, as if they had made nothing durable */
+    STROBE_MS,      /* period at which the offset toggles; 0 for a fixed offset */
+    FORGET_SYNCS,   /* if 1, syncs are not recorded and so make nothing durable */
     LEVERS,
     SYNCS = 16,
     FAILED_SYNCS,
     FAILED_WRITES,
     DELAYED,
-    SHIFTED,        /* readings of the wall clock with the offset */
+    SHIFTED,        /* wall clock readings that were shifted */
     NOTED,          /* journal records */
-    TROUBLE,        /* something that the journal could not take; its power cuts are worth nothing */
+    TROUBLE,        /* operations that could not be recorded; invalidates a simulated power loss */
     SLOTS = 32,
 };
 
@@ -53,11 +53,11 @@ enum kind { WRITE = 1, TRUNCATE, SYNC_BEGINS, SYNC_ENDS, CREATE, RENAME, UNLINK,
 
 struct record {
     uint32_t magic, kind;
-    uint64_t id;       /* of a sync; number of the kept file of an unlink or rename, 0: none */
-    uint64_t inode;    /* of the file, or of the directory that a name lies in */
-    uint64_t offset;   /* of a write; the new length of a truncation */
-    uint64_t old_size; /* of the file before */
-    uint32_t name_bytes, data_bytes; /* what follows */
+    uint64_t id;       /* sync ID, or ID of the file preserved by an unlink or rename (0 if none) */
+    uint64_t inode;    /* inode of the file, or of the parent directory for entry changes */
+    uint64_t offset;   /* offset of a write, or the new length of a truncation */
+    uint64_t old_size; /* file size before the operation */
+    uint32_t name_bytes, data_bytes; /* lengths of the path and data that follow the header */
 };
 
 #define MAGIC 0x4e415653u
@@ -69,7 +69,7 @@ static size_t data_bytes;
 static dev_t data_device;
 static _Atomic uint64_t next_id;
 static uint64_t process;
-/* Held over note and operation, so that the journal has them in the order in which they took effect. */
+/* Held while recording and performing an operation, so that the journal order matches the real order. */
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 static char *old_bytes;
 static size_t old_capacity;
@@ -91,7 +91,7 @@ __attribute__((constructor)) static void attach(void)
     if (mapped == MAP_FAILED) return;
     int notes = (int)syscall(SYS_openat, AT_FDCWD, journal_path, O_WRONLY | O_APPEND | O_CLOEXEC, 0);
     if (notes < 0) return;
-    /* Out of the way of descriptors that the replica counts on. */
+    /* A high descriptor number avoids those that the replica relies on. */
     journal = (int)syscall(SYS_fcntl, notes, F_DUPFD_CLOEXEC, 900);
     syscall(SYS_close, notes);
     snprintf(data_dir, sizeof data_dir, "%s", data);
@@ -105,13 +105,13 @@ __attribute__((constructor)) static void attach(void)
     atomic_store(&board[ATTACHED], (int64_t)process);
 }
 
-/* Whether an absolute path is the data directory or lies in it. */
+/* Returns whether an absolute path is the data directory or inside it. */
 static int is_ours(const char *path)
 {
     return board && strncmp(path, data_dir, data_bytes) == 0 && (path[data_bytes] == '/' || path[data_bytes] == 0);
 }
 
-/* Whether a descriptor is a file or directory of the replica's data; `status` tells which. */
+/* Returns whether a descriptor refers to something in the data directory, and fills in `status`. */
 static int is_ours_fd(int fd, struct stat *status)
 {
     if (!board || fstat(fd, status) != 0) return 0;
@@ -125,7 +125,7 @@ static int is_ours_fd(int fd, struct stat *status)
     return is_ours(path);
 }
 
-/* The absolute path of `path` below descriptor `at`; 0 if it is none of ours. */
+/* Resolves `path` relative to descriptor `at`. Returns 0 if it is outside the data directory. */
 static int resolve(int at, const char *path, char *absolute)
 {
     if (!board || !path) return 0;
@@ -155,7 +155,7 @@ static uint64_t folder_inode(const char *path)
     return fstatat(AT_FDCWD, folder, &status, 0) == 0 ? status.st_ino : 0;
 }
 
-/* One record, whole or not at all as far as a kill is concerned. */
+/* Appends one record to the journal in a single call, so that a kill does not leave half of it. */
 static void note(struct record *record, const char *name, const char *data)
 {
     record->magic = MAGIC;
@@ -166,7 +166,7 @@ static void note(struct record *record, const char *name, const char *data)
     else count(NOTED);
 }
 
-/* Reads what lies at `offset`, up to `length` bytes, into `old_bytes`; answers how much there is. */
+/* Reads up to `length` bytes at `offset` into `old_bytes` and returns the number read. */
 static uint32_t remember(int fd, off_t offset, size_t length, off_t size)
 {
     if (offset >= size) return 0;
@@ -179,7 +179,7 @@ static uint32_t remember(int fd, off_t offset, size_t length, off_t size)
         old_capacity = there;
     }
     size_t done = 0;
-    /* The descriptor may be for writing only: the file is opened once more. */
+    /* The file is reopened because the descriptor may be write-only. */
     char link[64];
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     int again = (int)syscall(SYS_openat, AT_FDCWD, link, O_RDONLY | O_CLOEXEC, 0);
@@ -201,7 +201,7 @@ static void wait_us(int64_t us)
     syscall(SYS_nanosleep, &time, NULL);
 }
 
-/* -1 with errno set if writes are to fail now. */
+/* Returns -1 with errno set if write failures are being injected. */
 static int write_may(void)
 {
     int64_t error = lever(WRITE_ERROR);
@@ -219,7 +219,7 @@ static size_t total(const struct iovec *parts, int n)
     return sum;
 }
 
-/* `offset` < 0: where the descriptor stands. */
+/* A negative `offset` means the descriptor's current position. */
 static ssize_t put(int fd, const struct iovec *parts, int n, off_t offset)
 {
     struct stat status;
@@ -252,7 +252,7 @@ PUBLIC ssize_t write(int fd, const void *data, size_t length)
 {
     if (!board) return syscall(SYS_write, fd, data, length);
     struct stat status;
-    /* Sockets and pipes keep their own call. */
+    /* Sockets and pipes use the original system call. */
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode)) return syscall(SYS_write, fd, data, length);
     struct iovec part = {(void *)data, length};
     return put(fd, &part, 1, -1);
@@ -306,7 +306,7 @@ static int sync_file(int fd, long call)
 PUBLIC int fsync(int fd) { return sync_file(fd, SYS_fsync); }
 PUBLIC int fdatasync(int fd) { return sync_file(fd, SYS_fdatasync); }
 
-/* It makes nothing durable: it leaves the disk's cache and the file's length as they are. */
+/* sync_file_range makes nothing durable: it flushes neither the disk cache nor the file length. */
 PUBLIC int sync_file_range(int fd, off64_t offset, off64_t length, unsigned flags)
 {
     return (int)syscall(SYS_sync_file_range, fd, offset, length, flags);
@@ -333,7 +333,7 @@ static int cut_to(int fd, off64_t length)
 PUBLIC int ftruncate(int fd, off_t length) { return cut_to(fd, length); }
 PUBLIC int ftruncate64(int fd, off64_t length) { return cut_to(fd, length); }
 
-/* Room that is set aside in a file changes its length alone. */
+/* Preallocation changes only the file's length. */
 static int set_aside(int fd, int mode, off64_t offset, off64_t length)
 {
     struct stat status;
@@ -350,7 +350,7 @@ PUBLIC int posix_fallocate(int fd, off_t offset, off_t length)
 }
 PUBLIC int posix_fallocate64(int fd, off64_t offset, off64_t length) { return posix_fallocate(fd, offset, length); }
 
-/* Whoever is told that these are not to be had copies through `write`. */
+/* These calls are reported as unsupported, so that callers fall back to `write`. */
 PUBLIC ssize_t copy_file_range(int in, off64_t *from, int out, off64_t *to, size_t length, unsigned flags)
 {
     struct stat status;
@@ -419,7 +419,7 @@ PUBLIC int open64(const char *path, int flags, ...) { WITH_MODE(open64, AT_FDCWD
 PUBLIC int openat(int at, const char *path, int flags, ...) { WITH_MODE(openat, at, path); }
 PUBLIC int openat64(int at, const char *path, int flags, ...) { WITH_MODE(openat64, at, path); }
 
-/* A second name for what is about to lose its last one; answers its number, 0 if there is nothing to keep. */
+/* Hard-links a file that is about to be removed. Returns its ID, or 0 if there is nothing to preserve. */
 static uint64_t keep(const char *path)
 {
     struct stat status;
@@ -436,7 +436,7 @@ static int rename_at(int from_at, const char *from, int to_at, const char *to, u
     char old_path[PATH_MAX], new_path[PATH_MAX];
     struct stat status;
     int is_ours = resolve(from_at, from, old_path) && resolve(to_at, to, new_path);
-    /* What the kernel will refuse changes nothing, and is not noted. */
+    /* An operation that the kernel will reject changes nothing, so it is not recorded. */
     int refused = is_ours && (fstatat(AT_FDCWD, old_path, &status, AT_SYMLINK_NOFOLLOW) != 0 ||
                               (flags & RENAME_NOREPLACE && fstatat(AT_FDCWD, new_path, &status, 0) == 0));
     if (!is_ours || refused) return (int)syscall(SYS_renameat2, from_at, from, to_at, to, flags);

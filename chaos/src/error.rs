@@ -2,80 +2,81 @@ use std::{io, path::PathBuf, time::Duration};
 
 use navarch_client::{CallError, ClientError};
 
-/// Why a run could not be carried out. What a run finds wrong with the system is no error but a violation.
+/// An error that prevented a run from completing. Defects in the system under test are reported as
+/// violations instead.
 #[derive(Debug, thiserror::Error)]
 pub enum ChaosError {
-    /// The operating system refused something.
+    /// An operating system call failed.
     #[error("cannot {what}: {source}")]
     System {
-        /// What was tried.
+        /// The attempted operation.
         what: String,
-        /// Its answer.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Something did not happen in time.
+    /// A wait timed out.
     #[error("{what} did not happen within {limit:?}; last: {last}")]
     Late {
-        /// What was waited for.
+        /// The awaited condition.
         what: String,
-        /// For how long.
+        /// The timeout.
         limit: Duration,
-        /// How things stood at the end.
+        /// The last observed status.
         last: String,
     },
-    /// A process ended by itself.
+    /// A process exited unexpectedly.
     #[error("{name} {how}; the end of its log:\n{log}")]
     Ended {
-        /// Which process.
+        /// The process name.
         name: String,
-        /// `ended with code 1`.
+        /// A description of the exit status.
         how: String,
-        /// The end of its log.
+        /// The last lines of the process's log.
         log: String,
     },
-    /// The program under test is not where it should be.
-    #[error("there is no program {path}; build it with `cargo build`, or name it with --navarch")]
+    /// The binary under test was not found.
+    #[error("binary {path} not found; build it with `cargo build`, or pass --navarch")]
     NoProgram {
-        /// Where it was looked for.
+        /// The expected path of the binary.
         path: PathBuf,
     },
-    /// A client could not be made.
+    /// An API client could not be created.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// A call that had to succeed failed.
+    /// A required API call failed.
     #[error("cannot {what}: {source}")]
     Call {
-        /// What was tried.
+        /// The attempted operation.
         what: String,
-        /// Why it failed.
+        /// The error that the call returned.
         source: CallError,
     },
-    /// A scenario file is not what it should be.
+    /// A scenario file is invalid.
     #[error("{file}: {problem}")]
     Scenario {
-        /// Which file.
+        /// The name of the scenario file.
         file: String,
-        /// The key, its value, and what to write instead.
+        /// The invalid key, its value, and how to fix it.
         problem: String,
     },
-    /// Another program did not do what it was started for.
+    /// An external tool failed.
     #[error("{program}: {problem}")]
     Tool {
-        /// Which.
+        /// The name of the tool.
         program: String,
-        /// What went wrong.
+        /// A description of the failure.
         problem: String,
     },
 }
 
 impl ChaosError {
-    /// Says what was tried when the operating system refused.
+    /// Returns a closure that wraps an I/O error with the attempted operation.
     pub(crate) fn system(what: impl Into<String>) -> impl FnOnce(io::Error) -> Self {
         let what = what.into();
         move |source| Self::System { what, source }
     }
 
-    /// Says what was tried when a call failed.
+    /// Returns a closure that wraps an API error with the attempted operation.
     pub(crate) fn call(what: impl Into<String>) -> impl FnOnce(CallError) -> Self {
         let what = what.into();
         move |source| Self::Call { what, source }

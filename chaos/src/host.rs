@@ -5,19 +5,19 @@ use navarch_host::{Clock, Network, Spawner, SystemNetwork, SystemSpawner};
 
 use crate::error::ChaosError;
 
-/// The time, the tasks and the network of a run.
+/// The clock, task spawner and network that a run uses.
 #[derive(Clone)]
 pub struct Host {
-    /// Time.
+    /// The real or simulated clock.
     pub clock: Clock,
-    /// Tasks.
+    /// The spawner for background tasks.
     pub spawner: Arc<dyn Spawner>,
-    /// How replicas are reached.
+    /// The network used to connect to replicas.
     pub network: Arc<dyn Network>,
 }
 
 impl Host {
-    /// This machine's. Within a tokio runtime only.
+    /// Returns the real system's host. Must be called within a tokio runtime.
     pub fn system() -> Self {
         Self {
             clock: Clock::system(),
@@ -26,14 +26,15 @@ impl Host {
         }
     }
 
-    /// A client of the replicas at `addresses`, each `host:port`.
+    /// Creates a client for the replicas at `addresses`, each given as `host:port`.
     ///
     /// # Errors
     ///
-    /// If an address is none.
+    /// Fails if an address is invalid.
     pub fn client(&self, addresses: &[String]) -> Result<Client, ChaosError> {
         let options = ClientOptions::new(self.clock.clone(), Arc::clone(&self.spawner));
-        // A whole group may be away for a while in a run; the deadline of a call is its limit.
+        // All replicas may be down for a while during a run, so only the call's deadline ends the
+        // retries.
         let options = ClientOptions {
             unreachable_after: None,
             network: Arc::clone(&self.network),

@@ -1,29 +1,28 @@
-//! Faults, histories and invariants, seen from outside: the shipped binary, real disks, real sockets. Nothing
-//! but the simulation reaches into a replica.
+//! Black-box fault injection and invariant checking for the release binary, with real disks and
+//! sockets. Only the simulation accesses a replica's internals.
 //!
-//! | module | for |
+//! | module | purpose |
 //! |---|---|
-//! | [`proc`] | processes on this machine: a group of replicas, killed, paused, wiped and started again |
-//! | [`faults`] | what can go wrong, one file each |
-//! | [`shim`] | what stands between a replica and its disk and clock: levers, and power cuts |
-//! | [`load`] | clients that write and read, the history of what they were told, and the check against it |
-//! | [`history`] | what clients asked and were told, event by event |
-//! | [`checkers`] | what histories and replicas show by themselves: registers, sets, journals, states |
-//! | [`evidence`] | what a run has in hand when it is judged |
-//! | [`invariants`] | what must hold whatever happens, one file each, used by all layers |
+//! | [`proc`] | starts, kills, pauses, wipes and restarts local replica processes |
+//! | [`faults`] | injectable faults, one per file |
+//! | [`shim`] | a preloaded library that injects disk faults, clock faults and power loss |
+//! | [`load`] | read and write workloads, their histories, and checks of the results |
+//! | [`history`] | the record of client requests and responses |
+//! | [`checkers`] | generic consistency checks for registers, sets, event logs and replica states |
+//! | [`evidence`] | the data that a run collects for invariant checks |
+//! | [`invariants`] | safety properties, one per file, shared by all test layers |
 //! | [`sim`] | the real control plane in simulated time |
-//! | [`mutants`] | bugs that are planted on purpose, and which invariant must find each |
-//! | [`scenario`] | faults composed by files, performed and judged |
-//! | `operator` | what people do about a fleet at the end: take nodes back that are well, close breakers |
-//! | [`runs`] | the runs of the `navarch-chaos` binary, one file each |
-//! | [`etcd`] | three replicas of etcd and a load of puts, to compare with |
-//! | [`strace`] | what the kernel was asked to make durable, and when |
-//! | [`record`] | what a run leaves behind for the report |
-//! | [`report`] | how a run tells what it found |
-//! | [`page`] | one page of all that runs left behind |
+//! | [`mutants`] | planted bugs, and the invariant that must detect each |
+//! | [`scenario`] | runs and checks scenario files that combine faults |
+//! | `operator` | operator actions at the end of a run: uncordon healthy nodes, close breakers |
+//! | [`runs`] | the subcommands of the `navarch-chaos` binary, one per file |
+//! | [`etcd`] | a three-member etcd cluster and a put workload, for comparison |
+//! | [`strace`] | traces of sync system calls |
+//! | [`record`] | result files that runs write for the report |
+//! | [`report`] | table and JSON output of a run |
+//! | [`page`] | an HTML report of all result files |
 //!
-//! A run ends in one of three ways: all is well, a violation was seen, or the run itself failed. The last two
-//! are never taken for the first.
+//! A run passes, finds a violation, or fails with an error. An error is never reported as a pass.
 
 pub mod checkers;
 mod error;

@@ -1,4 +1,4 @@
-//! The `navarch-chaos` binary: faults for a group of real processes, and what came of them.
+//! The `navarch-chaos` binary, which injects faults into replica processes and reports the results.
 
 use std::{
     io::{self, Write as _},
@@ -21,14 +21,14 @@ use navarch_chaos::{
 };
 use tokio::runtime;
 
-/// Simulated replicas run in this program, on the allocator that the real ones have.
+/// Simulated replicas run in this process, so it uses the same allocator as real replicas.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// What a run that found a violation, or that failed, ends with.
-const BAD: u8 = 1;
+/// Exit code of a run that failed or found a violation.
+const EXIT_FAILURE: u8 = 1;
 
-/// Strikes a group of Navarch replicas on this machine and checks what became of it.
+/// Injects faults into a local group of Navarch replicas and checks the results.
 #[derive(Debug, Parser)]
 #[command(name = "navarch-chaos", version)]
 struct Arguments {
@@ -40,139 +40,153 @@ struct Arguments {
 
 #[derive(Clone, Debug, Args)]
 struct GlobalArguments {
-    /// How the report is written
+    /// Output format of the report
     #[arg(short, long, global = true, value_enum, default_value_t)]
     output: Format,
-    /// The program under test [default: `navarch` beside this one]
+    /// The binary under test [default: `navarch` in the same directory as this binary]
     #[arg(long, global = true, value_name = "FILE")]
     navarch: Option<PathBuf>,
-    /// Where the group lies, on the disk that is to be tried [default: a temporary directory]
+    /// Directory for the replicas' data, on the disk to test [default: a temporary directory]
     #[arg(long, global = true, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Replicas of the group
+    /// Number of replicas in the group
     #[arg(long, global = true, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
     replicas: u8,
 }
 
 #[derive(Clone, Debug, Subcommand)]
 enum Command {
-    /// Run the real control plane in simulated time, for many seeds: each is a group under load and faults of its own, healed and judged
+    /// Run the real control plane in simulated time; each seed applies load and faults, recovers,
+    /// and checks invariants
     Sim(runs::SimOptions),
-    /// Write one page, and a short form, of what all runs left in a folder
+    /// Generate an HTML report and a Markdown summary from a directory of run records
     Report(page::PageOptions),
-    /// Tell which faults and invariants the runs have seen whose records lie in a folder
+    /// Show which faults and invariants the run records in a directory cover
     Coverage {
-        /// The folder
+        /// Directory that contains the run records
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
-    /// Judge a history that a run has written with --history
+    /// Check a history file that a run wrote with --history
     Recheck {
-        /// The history
+        /// Path of the history file
         file: PathBuf,
     },
     #[command(flatten)]
-    Strike(Strike),
+    BinaryCommand(BinaryCommand),
 }
 
-/// Runs with a program under test.
+/// Subcommands that need a binary under test.
 #[derive(Clone, Debug, Subcommand)]
-enum Strike {
-    /// Kill leaders, or others, with -9 while clients write and read; nothing acknowledged may be lost, done twice or read stale
+enum BinaryCommand {
+    /// Send SIGKILL to replicas under load; checks for lost writes, duplicate writes and stale
+    /// reads
     Kills(runs::KillsOptions),
-    /// Measure how long clients wait after each kind of fault, and what is told of it from inside; beside etcd where asked for
+    /// Measure client downtime and the replicas' own reports after each kind of fault, optionally
+    /// compared with etcd
     Availability(runs::AvailabilityOptions),
-    /// Have replicas lose power under load, so that only synced bytes survive; nothing acknowledged may be lost, and none may refuse to start
+    /// Simulate power loss under load by discarding unsynced data; checks that acknowledged writes
+    /// survive and all replicas restart
     PowerLoss(runs::PowerLossOptions),
-    /// Perform scenario files: faults composed, under load, and judged by every invariant that they could break
+    /// Run scenario files that combine faults under load, and check all applicable invariants
     Scenario(scenario::ScenarioOptions),
-    /// Upgrade a group of an earlier release under load, replica after replica, back, and forward again; no call may fail
+    /// Perform a rolling upgrade from an earlier release under load, roll back, and upgrade again;
+    /// no call may fail
     Upgrade(runs::UpgradeOptions),
     /// Kill replicas at random while they form a group
     Formation {
-        /// Kills
+        /// Number of kills
         #[arg(long, default_value_t = 50)]
         kills: usize,
     },
     /// Compare durable writes with three replicas of etcd 3.5 in the same run
     Etcd {
-        /// The etcd program [default: on the path, or in target/peers]
+        /// Path of the etcd binary [default: search PATH and target/peers]
         #[arg(long, value_name = "FILE", value_parser = etcd_program)]
         etcd: Option<PathBuf>,
-        /// Clients of each round
+        /// Client counts to measure, separated by commas
         #[arg(long, default_value = "1,64,256", value_delimiter = ',')]
         clients: Vec<usize>,
-        /// How long each side writes in a round
+        /// How long to write to each system per round
         #[arg(long, default_value = "10s", value_parser = duration)]
         duration: Duration,
-        /// Rounds for each number of clients
+        /// Number of rounds for each client count
         #[arg(long, default_value_t = 1)]
         rounds: usize,
-        /// Fail where the figures are below what Navarch claims
+        /// Fail if the results miss Navarch's documented performance targets
         #[arg(long)]
         judge: bool,
     },
-    /// Hold a large fleet: its heartbeats, memory a node, time to come back after SIGKILL, and what a snapshot does to writes
+    /// Measure a large fleet: heartbeats, memory per node, recovery time after SIGKILL, and write
+    /// latency during snapshots
     Fleet {
-        /// Nodes of 8 GPUs
+        /// Number of nodes, each with 8 GPUs
         #[arg(long, default_value_t = 130_000)]
         nodes: usize,
-        /// Between two beats of a node
+        /// Heartbeat interval of each node
         #[arg(long, default_value = "10s", value_parser = duration)]
         interval: Duration,
-        /// How long they beat, and how long is written at most until each replica has written a snapshot
+        /// Duration of the heartbeat phase, and the time limit for every replica to write a
+        /// snapshot
         #[arg(long, default_value = "60s", value_parser = duration)]
         duration: Duration,
-        /// Clients that write meanwhile
+        /// Number of concurrent writers
         #[arg(long, default_value_t = 16)]
         clients: usize,
-        /// Fail where the figures are below what Navarch claims
+        /// Fail if the results miss Navarch's documented performance targets
         #[arg(long)]
         judge: bool,
     },
-    /// Count the elections of a group that nothing happens to, and measure its memory and processor time
+    /// Measure elections, memory and CPU time of an idle group
     #[command(visible_alias = "idle")]
     Rest(runs::RestOptions),
-    /// Measure writes, heartbeats, lists, controllers and memory at several sizes of the fleet
+    /// Measure writes, heartbeats, list calls, controllers and memory at several fleet sizes
     Scale(runs::ScaleOptions),
-    /// Have leaders die at every step of every controller, while the cloud answers ambiguously; nothing may be bought twice, leaked, or ended for no reason
+    /// Crash the leader at every controller step while the cloud returns ambiguous errors; checks
+    /// for duplicate, leaked or wrongly terminated instances
     Steps {
-        /// Crash points at most [default: all that are passed]
+        /// Maximum number of crash points to test [default: all that are reached]
         #[arg(long)]
         points: Option<usize>,
-        /// How long points that nobody has passed yet are waited for
+        /// How long to wait for crash points that have not been reached yet
         #[arg(long, default_value = "10m", value_parser = duration)]
         limit: Duration,
-        /// How long leaders are killed at random afterwards
+        /// Duration of the final phase, which kills leaders at random
         #[arg(long, default_value = "1m", value_parser = duration)]
         random: Duration,
-        /// By which API machines are bought
+        /// Cloud API used to launch instances
         #[arg(long, value_enum, default_value_t)]
         cloud: CloudApi,
     },
-    /// Have agents carry commands out while half of all answers to them are lost; each must be executed once and its result recorded
+    /// Drop half of the responses to agents; checks that each command runs once and its result is
+    /// recorded
     Commands(runs::CommandsOptions),
-    /// Cut agents off and kill them with -9 meanwhile; every health event that they saw must be acknowledged in the end
+    /// Disconnect agents and kill them with SIGKILL; checks that every health event is eventually
+    /// acknowledged
     Outbox(runs::OutboxOptions),
-    /// Ask for many machines at once of a provider that is slow to answer
+    /// Launch many instances concurrently from a slow provider
     Orders(runs::OrdersOptions),
-    /// Freeze and kill leaders under nodes that beat; none of them may be declared lost
+    /// Pause and kill leaders while nodes send heartbeats; no node may be declared lost
     Leaders(runs::LeadersOptions),
-    /// Kill leaders while nodes fall ill and are cleared; whoever observes is told of every change
+    /// Kill leaders while nodes become unhealthy and recover; checks that observers are notified of
+    /// every change
     Observers(runs::ObserversOptions),
-    /// Watch the journal: one that resumes far back, and many while others write
+    /// Test event log watches: resuming from an old index, and many watchers during writes
     Watchers(runs::WatchersOptions),
-    /// Cut part of a pool's agents off, and let them come back; replacements keep to the budget and stop at the breaker
+    /// Disconnect and reconnect some of a pool's agents; checks that replacements respect the
+    /// disruption budget and the breaker
     Cutoff(runs::CutoffOptions),
-    /// Cut all agents of a large fleet off, and let them come back; nobody is lost, and the return is no rush
+    /// Disconnect and reconnect all agents of a large fleet; checks that no node is lost and
+    /// reconnects are spread out
     Silence(runs::SilenceOptions),
-    /// Have nodes beat whose clocks are wrong, through a failover; none of them may be declared lost
+    /// Fail over while nodes with skewed clocks send heartbeats; no node may be declared lost
     Clocks(runs::ClocksOptions),
-    /// Run a program with planted bugs (built with --features planted-bugs); each must be found by the invariant that should find it
+    /// Test a binary built with --features planted-bugs; each bug must be detected by its expected
+    /// invariant
     Mutants(runs::MutantsOptions),
     /// Trace system calls: each acknowledged write must have been synced on a majority
     Durability {
-        /// Writes of one client
+        /// Number of writes, sent by a single client
         #[arg(long, default_value_t = 100)]
         writes: usize,
     },
@@ -180,26 +194,27 @@ enum Strike {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    // One thread costs a load generator the least for each call, as in `navarch bench`.
+    // A single thread minimizes the load generator's overhead per call, as in `navarch bench`.
     let runtime = runtime::Builder::new_current_thread().enable_all().build();
     let result = match runtime {
-        Ok(runtime) => runtime.block_on(carry_out(arguments)),
+        Ok(runtime) => runtime.block_on(run_until_interrupted(arguments)),
         Err(source) => Err(ChaosError::System { what: "start".to_owned(), source }),
     };
     result.unwrap_or_else(|error| {
-        complain(&format!("error: {error}"));
-        ExitCode::from(BAD)
+        print_error(&format!("error: {error}"));
+        ExitCode::from(EXIT_FAILURE)
     })
 }
 
-/// Runs until it is over or somebody presses Ctrl-C; either way everything that was started ends.
-async fn carry_out(arguments: Arguments) -> Result<ExitCode, ChaosError> {
+/// Runs the subcommand until it finishes or Ctrl-C is pressed. All child processes are stopped in
+/// both cases.
+async fn run_until_interrupted(arguments: Arguments) -> Result<ExitCode, ChaosError> {
     tokio::select! {
         done = run(arguments) => done,
         interrupted = tokio::signal::ctrl_c() => {
             let what = "wait for Ctrl-C".to_owned();
             interrupted.map_err(|source| ChaosError::System { what, source })?;
-            complain("interrupted");
+            print_error("interrupted");
             Ok(ExitCode::from(130))
         }
     }
@@ -210,13 +225,17 @@ async fn run(Arguments { global, command }: Arguments) -> Result<ExitCode, Chaos
     match command {
         Command::Sim(options) => simulate(&host, options, format).await,
         Command::Report(options) => print(&page::write_page(&options)?).map(|()| ExitCode::SUCCESS),
-        Command::Coverage { directory } => tell(&scenario::coverage(&directory)?, format),
-        Command::Recheck { file } => tell(&runs::recheck(&file)?, format),
-        Command::Strike(run) => strike(&host, global, run).await,
+        Command::Coverage { directory } => print_report(&scenario::coverage(&directory)?, format),
+        Command::Recheck { file } => print_report(&runs::recheck(&file)?, format),
+        Command::BinaryCommand(run) => run_with_binary(&host, global, run).await,
     }
 }
 
-async fn strike(host: &Host, global: GlobalArguments, run: Strike) -> Result<ExitCode, ChaosError> {
+async fn run_with_binary(
+    host: &Host,
+    global: GlobalArguments,
+    run: BinaryCommand,
+) -> Result<ExitCode, ChaosError> {
     let group = GroupOptions {
         directory: global.data_dir,
         replicas: usize::from(global.replicas),
@@ -224,53 +243,83 @@ async fn strike(host: &Host, global: GlobalArguments, run: Strike) -> Result<Exi
     };
     let format = global.output;
     match run {
-        Strike::Kills(options) => tell(&runs::kills(host, group, options).await?, format),
-        Strike::Availability(options) => {
-            tell(&runs::availability(host, group, options).await?, format)
+        BinaryCommand::Kills(options) => {
+            print_report(&runs::kills(host, group, options).await?, format)
         }
-        Strike::Formation { kills } => {
+        BinaryCommand::Availability(options) => {
+            print_report(&runs::availability(host, group, options).await?, format)
+        }
+        BinaryCommand::Formation { kills } => {
             let options = runs::FormationOptions { kills };
-            tell(&runs::formation(host, group, options).await?, format)
+            print_report(&runs::formation(host, group, options).await?, format)
         }
-        Strike::Etcd { etcd, clients, duration, rounds, judge } => {
+        BinaryCommand::Etcd { etcd, clients, duration, rounds, judge } => {
             let Some(program) = find_etcd(etcd) else {
-                let remedy = "run tests/peers/install.sh, or name it with --etcd";
+                let remedy = "run tests/peers/install.sh, or pass --etcd";
                 return Ok(skip(&format!("etcd is not installed; {remedy}")));
             };
             let options = runs::EtcdOptions { program, clients, duration, rounds, judge };
-            tell(&runs::etcd(host, group, options).await?, format)
+            print_report(&runs::etcd(host, group, options).await?, format)
         }
-        Strike::Fleet { nodes, interval, duration, clients, judge } => {
+        BinaryCommand::Fleet { nodes, interval, duration, clients, judge } => {
             let options = runs::FleetOptions { nodes, interval, duration, clients, judge };
-            tell(&runs::fleet(host, group, options).await?, format)
+            print_report(&runs::fleet(host, group, options).await?, format)
         }
-        Strike::Steps { points, limit, random, cloud } => {
+        BinaryCommand::Steps { points, limit, random, cloud } => {
             let options = runs::StepsOptions { points, limit, random, cloud };
-            tell(&runs::steps(host, group, options).await?, format)
+            print_report(&runs::steps(host, group, options).await?, format)
         }
-        Strike::Clocks(options) => tell(&runs::clocks(host, group, options).await?, format),
-        Strike::Mutants(options) => tell(&runs::mutants(host, group, options).await?, format),
-        Strike::Scenario(options) => tell(&scenario::suite(host, group, options).await?, format),
-        Strike::Upgrade(options) => tell(&runs::upgrade(host, group, options).await?, format),
-        Strike::PowerLoss(options) => {
-            tell_or_skip(runs::power_loss(host, group, options).await?, format)
+        BinaryCommand::Clocks(options) => {
+            print_report(&runs::clocks(host, group, options).await?, format)
         }
-        Strike::Commands(options) => tell(&runs::commands(host, group, options).await?, format),
-        Strike::Outbox(options) => tell(&runs::outbox(host, group, options).await?, format),
-        Strike::Orders(options) => tell(&runs::orders(host, group, options).await?, format),
-        Strike::Leaders(options) => tell(&runs::leaders(host, group, options).await?, format),
-        Strike::Observers(options) => tell(&runs::observers(host, group, options).await?, format),
-        Strike::Watchers(options) => tell(&runs::watchers(host, group, options).await?, format),
-        Strike::Cutoff(options) => tell(&runs::cutoff(host, group, options).await?, format),
-        Strike::Silence(options) => tell(&runs::silence(host, group, options).await?, format),
-        Strike::Scale(options) => tell(&runs::scale(host, group, options).await?, format),
-        Strike::Rest(options) => tell(&runs::rest(host, group, options).await?, format),
-        Strike::Durability { writes } => {
+        BinaryCommand::Mutants(options) => {
+            print_report(&runs::mutants(host, group, options).await?, format)
+        }
+        BinaryCommand::Scenario(options) => {
+            print_report(&scenario::suite(host, group, options).await?, format)
+        }
+        BinaryCommand::Upgrade(options) => {
+            print_report(&runs::upgrade(host, group, options).await?, format)
+        }
+        BinaryCommand::PowerLoss(options) => {
+            print_report_or_skip(runs::power_loss(host, group, options).await?, format)
+        }
+        BinaryCommand::Commands(options) => {
+            print_report(&runs::commands(host, group, options).await?, format)
+        }
+        BinaryCommand::Outbox(options) => {
+            print_report(&runs::outbox(host, group, options).await?, format)
+        }
+        BinaryCommand::Orders(options) => {
+            print_report(&runs::orders(host, group, options).await?, format)
+        }
+        BinaryCommand::Leaders(options) => {
+            print_report(&runs::leaders(host, group, options).await?, format)
+        }
+        BinaryCommand::Observers(options) => {
+            print_report(&runs::observers(host, group, options).await?, format)
+        }
+        BinaryCommand::Watchers(options) => {
+            print_report(&runs::watchers(host, group, options).await?, format)
+        }
+        BinaryCommand::Cutoff(options) => {
+            print_report(&runs::cutoff(host, group, options).await?, format)
+        }
+        BinaryCommand::Silence(options) => {
+            print_report(&runs::silence(host, group, options).await?, format)
+        }
+        BinaryCommand::Scale(options) => {
+            print_report(&runs::scale(host, group, options).await?, format)
+        }
+        BinaryCommand::Rest(options) => {
+            print_report(&runs::rest(host, group, options).await?, format)
+        }
+        BinaryCommand::Durability { writes } => {
             let Some(strace) = find_strace() else {
                 return Ok(skip("strace is not installed"));
             };
             let options = runs::DurabilityOptions { strace, writes };
-            tell(&runs::durability(host, group, options).await?, format)
+            print_report(&runs::durability(host, group, options).await?, format)
         }
     }
 }
@@ -281,23 +330,23 @@ async fn simulate(
     format: Format,
 ) -> Result<ExitCode, ChaosError> {
     let Some(seed) = options.seed else {
-        return tell(&runs::sim(host, options).await?, format);
+        return print_report(&runs::sim(host, options).await?, format);
     };
     let runs::SimOptions { only, trace, .. } = options;
-    let one = SeedOptions { seed, only, trace, tells: true, ..SeedOptions::default() };
+    let one = SeedOptions { seed, only, trace, verbose: true, ..SeedOptions::default() };
     let outcome = match runs::play_here(&one)? {
         Some(outcome) => outcome,
         None => runs::replay(host, &one).await?,
     };
-    tell(&outcome, format)
+    print_report(&outcome, format)
 }
 
-/// Prints a report; the exit code tells whether all is well.
-fn tell(report: &impl Report, format: Format) -> Result<ExitCode, ChaosError> {
+/// Prints a report and returns a failure exit code if it contains violations.
+fn print_report(report: &impl Report, format: Format) -> Result<ExitCode, ChaosError> {
     let failed = |source: io::Error| ChaosError::System { what: "print".to_owned(), source };
     print(&report::text(report, format).map_err(|error| failed(error.into()))?)?;
-    let well = report.violations().is_empty();
-    Ok(if well { ExitCode::SUCCESS } else { ExitCode::from(BAD) })
+    let passed = report.violations().is_empty();
+    Ok(if passed { ExitCode::SUCCESS } else { ExitCode::from(EXIT_FAILURE) })
 }
 
 fn print(text: &str) -> Result<(), ChaosError> {
@@ -305,19 +354,22 @@ fn print(text: &str) -> Result<(), ChaosError> {
     writeln!(io::stdout(), "{text}").map_err(failed)
 }
 
-/// Prints a report, or why there is none on this machine.
-fn tell_or_skip(made: Result<impl Report, String>, format: Format) -> Result<ExitCode, ChaosError> {
-    made.map_or_else(|why| Ok(skip(&why)), |report| tell(&report, format))
+/// Prints a report, or the reason why the run was skipped on this machine.
+fn print_report_or_skip(
+    made: Result<impl Report, String>,
+    format: Format,
+) -> Result<ExitCode, ChaosError> {
+    made.map_or_else(|why| Ok(skip(&why)), |report| print_report(&report, format))
 }
 
-/// A run that cannot be made here is no failure, and no pass either: it says so.
+/// Prints why a run was skipped and returns a success exit code.
 fn skip(reason: &str) -> ExitCode {
-    complain(&format!("SKIPPED: {reason}"));
+    print_error(&format!("SKIPPED: {reason}"));
     ExitCode::SUCCESS
 }
 
-fn complain(text: &str) {
-    // Where stderr is closed nobody reads it.
+fn print_error(text: &str) {
+    // A failed write to stderr cannot be reported anywhere.
     let _ = writeln!(io::stderr(), "{text}");
 }
 
@@ -331,9 +383,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a conflict between flags would only show when a person uses them.
     #[test]
-    fn the_definition_is_sound() {
+    fn command_line_definition_is_valid() {
         Arguments::command().debug_assert();
         let line = "navarch-chaos etcd --clients 1,64,256 --duration 10s -o json";
         assert!(Arguments::try_parse_from(line.split(' ')).is_ok());

@@ -2,22 +2,22 @@ use navarch_client::Client;
 
 use crate::{error::ChaosError, proc::Group};
 
-/// Replicas of a group, each reachable on its own: processes, or simulated ones.
+/// The replicas of a group, real or simulated, each individually reachable.
 pub trait Members {
-    /// How many there are.
+    /// Returns the number of replicas.
     fn count(&self) -> usize;
 
-    /// The name of one.
+    /// Returns the name of the replica at `index`.
     fn name(&self, index: usize) -> &str;
 
-    /// A client that asks that one alone.
+    /// Returns a client that connects only to the replica at `index`.
     fn client_of(&self, index: usize) -> Client;
 
-    /// A client that balances over all.
+    /// Returns a client that balances calls across all replicas.
     ///
     /// # Errors
     ///
-    /// If an address is none.
+    /// Fails if an address is invalid.
     fn client(&self) -> Result<Client, ChaosError>;
 }
 

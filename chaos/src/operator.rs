@@ -6,12 +6,13 @@ use navarch_client::{
 };
 use navarch_proto::api;
 
-/// Limit of one call.
+/// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(5);
-/// For how long a breaker is forced closed: longer than any peace takes.
+/// How long a breaker is forced closed. Longer than any recovery phase.
 const FORCED_MS: u64 = 3_600_000;
 
-/// Whoever looks after the fleet, and does what no controller may. What fails is not tried again: a look comes soon.
+/// Simulates a human operator, who performs the actions that controllers may not. Failed calls are
+/// not retried, because the caller polls again soon.
 pub(crate) struct Operator {
     client: Client,
 }
@@ -21,13 +22,13 @@ impl Operator {
         Self { client }
     }
 
-    /// Calls, and says nothing about what went wrong.
+    /// Makes an API call and returns `None` on any error.
     pub(crate) async fn call<R: Rpc>(&self, request: R::Request) -> Option<R::Response> {
         let answered = self.client.call::<R>(request, &CallOptions::within(LIMIT)).await;
         answered.ok().map(|answer| answer.message)
     }
 
-    /// Takes a node back into service.
+    /// Returns a node to service.
     pub(crate) async fn uncordon(&self, node_id: String) {
         let request = api::IssueCommandRequest {
             node_id,
@@ -37,19 +38,21 @@ impl Operator {
         self.call::<IssueCommand>(request).await;
     }
 
-    /// Takes nodes back that an unhealthy verdict has taken out and whose reports are good again: they are not replaced.
-    pub(crate) async fn clear_the_well(&self) {
+    /// Uncordons unhealthy nodes whose health reports have recovered, because such nodes are not
+    /// replaced automatically.
+    pub(crate) async fn uncordon_recovered_nodes(&self) {
         let listed = self.call::<ListNodes>(api::ListNodesRequest::default()).await;
-        let well = listed.into_iter().flat_map(|listed| listed.nodes).filter(|node| {
+        let recovered = listed.into_iter().flat_map(|listed| listed.nodes).filter(|node| {
             node.status() == api::NodeStatus::Unhealthy
                 && node.health_status() == api::HealthStatus::Healthy
         });
-        for node in well {
+        for node in recovered {
             self.uncordon(node.node_id).await;
         }
     }
 
-    /// Has pools order at once that wait after refusals, or after machines that never served: the cloud is well again.
+    /// Retries launches immediately in pools that are backing off after rejected launches or
+    /// instances that never became ready.
     pub(crate) async fn retry_pools(&self) {
         let listed = self.call::<ListPools>(api::ListPoolsRequest {}).await;
         let waiting = listed.into_iter().flat_map(|listed| listed.pools);
@@ -60,8 +63,8 @@ impl Operator {
         }
     }
 
-    /// Forces breakers closed that are still open, having seen that what is silent is dead: they close by themselves only once
-    /// few are silent, and while they are open nobody dead is given up.
+    /// Forces open breakers closed. A breaker closes automatically only when few nodes are silent,
+    /// and dead nodes are not replaced while it is open.
     pub(crate) async fn close_breakers(&self) {
         let listed = self.call::<ListBreakers>(api::ListBreakersRequest::default()).await;
         let open = listed.into_iter().flat_map(|listed| listed.breakers).filter(|one| one.open);

@@ -9,10 +9,11 @@ use tokio::process::Command;
 
 use crate::error::ChaosError;
 
-/// The compilers that are tried.
+/// C compilers to try, in order.
 const COMPILERS: [&str; 3] = ["cc", "gcc", "clang"];
 
-/// A library in C, compiled where it is used, that is loaded into a process before its own. It goes with the last clone.
+/// A C library that is compiled at run time for use with `LD_PRELOAD`. The file is deleted when the
+/// last clone is dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Preload {
     library: PathBuf,
@@ -20,21 +21,22 @@ pub(crate) struct Preload {
 }
 
 impl Preload {
-    /// Compiles `source`, of which errors tell as `name`; `Ok(Err(why))` where that cannot be done on this machine, which is
-    /// a reason to skip.
+    /// Compiles `source` into a library called `name`. Returns `Ok(Err(reason))` if this machine
+    /// cannot build it, in which case the run should be skipped.
     ///
     /// # Errors
     ///
-    /// If the compiler refuses the source, or there is no room for it.
+    /// Fails if compilation fails or the files cannot be written.
     pub(crate) async fn compile(
         name: &str,
         source: &str,
     ) -> Result<Result<Self, String>, ChaosError> {
         if !cfg!(target_os = "linux") {
-            return Ok(Err(format!("the {name} is for Linux")));
+            return Ok(Err(format!("the {name} requires Linux")));
         }
         let folder = tempfile::Builder::new().prefix(&format!("navarch-{name}-")).tempdir();
-        let folder = folder.map_err(ChaosError::system(format!("make a folder for the {name}")))?;
+        let folder =
+            folder.map_err(ChaosError::system(format!("create a directory for the {name}")))?;
         let file = folder.path().join(format!("{name}.c"));
         let library = folder.path().join(format!("{name}.so"));
         fs::write(&file, source)
@@ -47,7 +49,7 @@ impl Preload {
                 .arg("-ldl")
                 .output()
                 .await;
-            // A compiler that is not there is no failure: the next one may be.
+            // If this compiler is not installed, the next one may be.
             let Ok(output) = built else { continue };
             if output.status.success() {
                 return Ok(Ok(Self { library, _folder: Arc::new(folder) }));
@@ -56,10 +58,10 @@ impl Preload {
             return Err(ChaosError::Tool { program: compiler.to_owned(), problem });
         }
         let tried = COMPILERS.join(", ");
-        Ok(Err(format!("there is no C compiler to build the {name} with; tried {tried}")))
+        Ok(Err(format!("no C compiler found to build the {name}; tried {tried}")))
     }
 
-    /// What `LD_PRELOAD` is to name.
+    /// Returns the library path to put in `LD_PRELOAD`.
     pub(crate) fn library(&self) -> &Path {
         &self.library
     }

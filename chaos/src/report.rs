@@ -1,34 +1,34 @@
-//! How a run tells what it found: a table for people, JSON on one line for programs.
+//! Formats the results of a run as a table or as single-line JSON.
 
 use std::time::Duration;
 
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
-/// How a report is written.
+/// The output format of a report.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// A human-readable table.
     #[default]
     Table,
     /// One JSON object.
     Json,
 }
 
-/// What a run found.
+/// The results of a run.
 pub trait Report: Serialize {
-    /// The rows of its table, headers first.
+    /// Returns the table rows, starting with the header.
     fn rows(&self) -> Vec<Vec<String>>;
 
-    /// What must not be; a run with one fails.
+    /// Returns the violations found. Any violation fails the run.
     fn violations(&self) -> &[String];
 }
 
-/// The text of a report.
+/// Renders a report in the given format.
 ///
 /// # Errors
 ///
-/// If it has no JSON form.
+/// Fails if the report cannot be serialized as JSON.
 pub fn text(report: &impl Report, format: Format) -> serde_json::Result<String> {
     match format {
         Format::Json => serde_json::to_string(report),
@@ -49,21 +49,21 @@ pub fn text(report: &impl Report, format: Format) -> serde_json::Result<String> 
     }
 }
 
-/// Durations that were measured, in milliseconds.
+/// Percentiles of measured durations, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Spread {
-    /// How many.
+    /// The number of samples.
     pub count: usize,
-    /// Half of them did not exceed this.
+    /// The median.
     pub p50_ms: f64,
-    /// 99 of 100 did not.
+    /// The 99th percentile.
     pub p99_ms: f64,
-    /// None did.
+    /// The maximum.
     pub max_ms: f64,
 }
 
 impl Spread {
-    /// The spread of `durations`; all zero if there are none.
+    /// Computes the percentiles of `durations`. All values are zero for an empty slice.
     pub fn of(durations: &[Duration]) -> Self {
         let mut sorted = durations.to_vec();
         sorted.sort_unstable();
@@ -74,24 +74,24 @@ impl Spread {
         Self { count: sorted.len(), p50_ms: at(50), p99_ms: at(99), max_ms: at(100) }
     }
 
-    /// For a table.
+    /// Formats the percentiles for a table cell.
     pub fn words(&self) -> String {
         let Self { count, p50_ms, p99_ms, max_ms } = self;
         format!("p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms, max {max_ms:.1} ms ({count})")
     }
 }
 
-/// Milliseconds, with three decimals.
+/// Converts a duration to milliseconds, rounded to three decimals.
 pub fn millis(duration: Duration) -> f64 {
     (duration.as_secs_f64() * 1e6).round() / 1e3
 }
 
-/// Whole milliseconds.
+/// Converts a duration to whole milliseconds.
 pub fn millis_of(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Rows with their columns under each other.
+/// Formats rows as a table with aligned columns.
 fn aligned(rows: &[Vec<String>]) -> String {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |column: usize| {
@@ -114,11 +114,11 @@ mod tests {
     use super::*;
 
     #[derive(Serialize)]
-    struct Found {
+    struct TestReport {
         violations: Vec<String>,
     }
 
-    impl Report for Found {
+    impl Report for TestReport {
         fn rows(&self) -> Vec<Vec<String>> {
             [["kills", "1"], ["a longer one", "22"]].map(|row| row.map(str::to_owned).into()).into()
         }
@@ -128,18 +128,16 @@ mod tests {
         }
     }
 
-    /// Without it a run could show its figures and hide what they are worth.
     #[test]
-    fn tables_end_with_the_verdict() {
-        let found = Found { violations: vec!["lost: x".to_owned()] };
+    fn table_output_ends_with_violations_and_their_count() {
+        let found = TestReport { violations: vec!["lost: x".to_owned()] };
         let text = text(&found, Format::Table).unwrap();
         assert_eq!(text, "kills         1\na longer one  22\nVIOLATION  lost: x\n1 violation");
         assert_eq!(super::text(&found, Format::Json).unwrap(), "{\"violations\":[\"lost: x\"]}");
     }
 
-    /// Without it the slowest of few failovers would be left out of the p99.
     #[test]
-    fn spreads_cover_their_share() {
+    fn p99_of_small_sample_includes_slowest_duration() {
         let durations: Vec<_> = (1..=50).rev().map(Duration::from_millis).collect();
         let spread = Spread::of(&durations);
         assert_eq!((spread.p50_ms, spread.p99_ms, spread.max_ms), (25.0, 50.0, 50.0));

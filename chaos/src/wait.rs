@@ -2,34 +2,35 @@ use std::{future::Future, time::Duration};
 
 use crate::{error::ChaosError, host::Host};
 
-/// Between two looks.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Interval between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Looks again and again until `look` answers `Ok`, for `limit` at most. An `Err` says how things stand.
+/// Calls `poll` until it returns `Ok` or `limit` expires. An `Err` from `poll` describes the
+/// current status.
 ///
 /// # Errors
 ///
-/// If `limit` passed; it tells how things stood last.
+/// Fails on timeout. The error includes the last status.
 pub async fn until<T, F>(
     host: &Host,
     what: &str,
     limit: Duration,
-    mut look: impl FnMut() -> F,
+    mut poll: impl FnMut() -> F,
 ) -> Result<T, ChaosError>
 where
     F: Future<Output = Result<T, String>>,
 {
-    let mut last = "it was never looked".to_owned();
-    let looking = async {
+    let mut last = "no poll completed".to_owned();
+    let polling = async {
         loop {
-            match look().await {
+            match poll().await {
                 Ok(found) => return found,
-                Err(standing) => last = standing,
+                Err(status) => last = status,
             }
-            host.clock.sleep(LOOK_EVERY).await;
+            host.clock.sleep(POLL_INTERVAL).await;
         }
     };
-    let found = host.clock.timeout(limit, looking).await;
+    let found = host.clock.timeout(limit, polling).await;
     found.map_err(|_| ChaosError::Late { what: what.to_owned(), limit, last })
 }
 
@@ -37,14 +38,13 @@ where
 mod tests {
     use super::*;
 
-    /// Without it a run that hangs would not say what it hangs on.
     #[tokio::test]
-    async fn what_never_happens_is_told_with_its_last_standing() {
+    async fn timeout_error_includes_last_polled_status() {
         let host = Host::system();
-        let mut looks = 0;
-        let found = until(&host, "the third look", Duration::from_secs(5), || {
-            looks += 1;
-            std::future::ready(if looks == 3 { Ok(looks) } else { Err("early".to_owned()) })
+        let mut polls = 0;
+        let found = until(&host, "the third poll", Duration::from_secs(5), || {
+            polls += 1;
+            std::future::ready(if polls == 3 { Ok(polls) } else { Err("early".to_owned()) })
         });
         assert_eq!(found.await.unwrap(), 3);
         let never = until(&host, "the impossible", Duration::from_millis(30), || {

@@ -1,34 +1,35 @@
-//! Histograms that record nothing, with the names that openraft 0.10.0-alpha.37 uses.
+//! No-op histograms that provide the API that openraft 0.10.0-alpha.37 uses.
 //!
-//! That version fills histograms even without its feature `runtime-stats`, although nothing can read them then. The first
-//! histogram of the real library builds 26 MB of tables, which is a third of an idle replica. openraft 0.10.2 has no
-//! histograms without the feature: remove this crate with that upgrade.
+//! That version fills histograms even without its `runtime-stats` feature, although nothing can
+//! read them. The real library builds 26 MB of tables for its first histogram, a third of an idle
+//! replica's memory. openraft 0.10.2 has no histograms without the feature, so remove this crate
+//! with that upgrade.
 
 use std::{fmt, marker::PhantomData};
 
-/// Drops every value.
+/// A histogram that discards every value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Histogram<T = ()>(PhantomData<T>);
 
 impl<T> Histogram<T> {
-    /// Takes no memory.
+    /// Creates a histogram without allocating.
     pub fn new() -> Self {
         Self(PhantomData)
     }
 
-    /// Drops a value.
+    /// Discards the value.
     pub fn record(&mut self, _value: u64) {}
 
-    /// Drops a value that occurred several times.
+    /// Discards the value and its count.
     pub fn record_n(&mut self, _value: u64, _count: u64) {}
 
-    /// No samples.
+    /// Returns percentiles that are all zero.
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats::default()
     }
 }
 
-/// Percentiles of no samples.
+/// The percentiles of an empty histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "each field is 0")]
 pub struct PercentileStats {
@@ -45,17 +46,17 @@ impl fmt::Display for PercentileStats {
     }
 }
 
-/// An empty chart.
+/// A chart that is always empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct AsciiChart;
 
 impl AsciiChart {
-    /// Takes no memory.
+    /// Creates a chart without allocating.
     pub fn new() -> Self {
         Self
     }
 
-    /// Drops a series.
+    /// Discards the series.
     pub fn add(self, _name: &str, _series: Histogram) -> Self {
         self
     }

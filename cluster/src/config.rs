@@ -5,43 +5,46 @@ use crate::{
     replica_error::StartError,
 };
 
-/// The most replicas that a group can be formed of: ids above it are for replicas added later.
+/// The maximum number of initial replicas. Higher IDs are reserved for replicas added later.
 pub const MAX_INITIAL_REPLICAS: usize = 9;
 
-/// A shorter limit makes a large snapshot start over for ever.
-const LEAST_SNAPSHOT_TRANSFER: Duration = Duration::from_secs(30);
+/// The minimum snapshot transfer timeout. With less, a large transfer would restart forever.
+const MIN_SNAPSHOT_TRANSFER: Duration = Duration::from_secs(30);
 
-/// What one replica must know before it starts; local to it, never in the log.
+/// The startup configuration of one replica. The configuration is local and is not replicated.
 #[derive(Clone, Debug)]
 pub struct ReplicaConfig {
     /// The operator's name for this replica, unique in its group.
     pub name: String,
-    /// The version of the program that runs it, as other replicas are told.
+    /// The version of this replica's binary, as reported to other replicas.
     pub version: String,
-    /// Where log, snapshots and identity lie; one replica only.
+    /// The directory for the log, snapshots and identity file. Replicas must not share a directory.
     pub data_dir: PathBuf,
-    /// Where the peer port listens, `HOST:PORT`.
+    /// The listen address of the peer port, as `HOST:PORT`.
     pub listen: String,
-    /// Where other replicas reach the peer port, `HOST:PORT`.
+    /// The peer address that other replicas connect to, as `HOST:PORT`.
     pub advertised: String,
-    /// Where clients reach this replica, `HOST:PORT`.
+    /// The address that clients connect to, as `HOST:PORT`.
     pub public_address: String,
-    /// All replicas that form the group, this one among them; empty: it waits to be added to a group.
+    /// The replicas that form the group, including this one. If the list is empty, this replica
+    /// waits to be added to an existing group.
     pub initial_replicas: Vec<InitialReplica>,
-    /// This replica forms the group itself instead of the one whose name comes first.
+    /// Whether this replica bootstraps the group. By default, the replica whose name sorts first
+    /// does.
     pub bootstrap: bool,
-    /// How long things may take.
+    /// Timeouts and intervals.
     pub timings: Timings,
-    /// Certificate files for mutual TLS; without them every address must be on loopback.
+    /// Certificate files for mutual TLS. Without them, every address must be a loopback address.
     pub tls: Option<TlsFiles>,
-    /// Where the log is kept.
+    /// The storage backend for the Raft log.
     pub storage: StorageKind,
-    /// Bounds on what is held in memory and sent at once.
+    /// Limits on queue, batch and message sizes.
     pub limits: Limits,
 }
 
 impl ReplicaConfig {
-    /// A replica on sled with the usual timings and limits, without TLS, that waits to be added to a group.
+    /// Returns the configuration of a replica that waits to be added to a group, with sled storage,
+    /// default timings and limits, and no TLS.
     pub fn new(
         name: impl Into<String>,
         data_dir: impl Into<PathBuf>,
@@ -64,7 +67,8 @@ impl ReplicaConfig {
         }
     }
 
-    /// The same, with the list of a lone bootstrapping replica filled in, or what contradicts what.
+    /// Validates the configuration. A bootstrapping replica without initial replicas becomes the
+    /// only initial replica.
     pub(crate) fn validated(mut self) -> Result<Self, StartError> {
         if self.bootstrap && self.initial_replicas.is_empty() {
             self.initial_replicas
@@ -75,13 +79,15 @@ impl ReplicaConfig {
         let limit = self.limits.proposal_bytes;
         if limit > ENTRY_BYTES_MAX {
             return Err(StartError::Config(format!(
-                "proposals of {limit} bytes are over the log's limit of {ENTRY_BYTES_MAX}; lower it"
+                "the proposal size limit of {limit} bytes exceeds the log entry limit of \
+                 {ENTRY_BYTES_MAX}; lower it"
             )));
         }
         let transfer = self.timings.snapshot_transfer;
-        if transfer < LEAST_SNAPSHOT_TRANSFER {
+        if transfer < MIN_SNAPSHOT_TRANSFER {
             return Err(StartError::Config(format!(
-                "a snapshot transfer is given {transfer:?}, the least is {LEAST_SNAPSHOT_TRANSFER:?}; raise it"
+                "the snapshot transfer timeout of {transfer:?} is below the minimum of \
+                 {MIN_SNAPSHOT_TRANSFER:?}; raise it"
             )));
         }
         Ok(self)
@@ -91,16 +97,18 @@ impl ReplicaConfig {
         let names: BTreeSet<&str> = self.initial_replicas.iter().map(|it| &*it.name).collect();
         let count = self.initial_replicas.len();
         let problem = if self.name.is_empty() {
-            "the replica's name is empty; give it one".to_owned()
+            "the replica name is empty; set a name".to_owned()
         } else if names.len() != count {
-            "two initial replicas have the same name; names are unique".to_owned()
+            "two initial replicas have the same name; names must be unique".to_owned()
         } else if count > MAX_INITIAL_REPLICAS {
             format!(
-                "{count} initial replicas, at most {MAX_INITIAL_REPLICAS}; form the group of fewer and add the others"
+                "{count} initial replicas are configured, but the maximum is \
+                 {MAX_INITIAL_REPLICAS}; start with fewer and add the others later"
             )
         } else if count > 0 && !names.contains(&*self.name) {
             format!(
-                "the initial replicas {names:?} do not name this one, {:?}; correct the list, or leave it out to add this replica to a running group",
+                "the initial replicas {names:?} do not include this replica, {:?}; correct the \
+                 list, or omit it to add this replica to a running group",
                 self.name
             )
         } else {
@@ -115,14 +123,16 @@ impl ReplicaConfig {
         for address in &reached {
             if host_of(address).is_none() {
                 return Err(StartError::Config(format!(
-                    "peer address {address:?} is not HOST:PORT as other replicas reach it"
+                    "peer address {address:?} is invalid; use the HOST:PORT that other replicas \
+                     connect to"
                 )));
             }
         }
         let own = self.initial_replicas.iter().find(|it| it.name == self.name);
         if let Some(own) = own.filter(|own| own.address != self.advertised) {
             return Err(StartError::Config(format!(
-                "the initial replicas say {:?} for {:?}, but it advertises {:?}; make them the same",
+                "the initial replicas list address {:?} for replica {:?}, but it advertises \
+                 {:?}; make them the same",
                 own.address, self.name, self.advertised
             )));
         }
@@ -139,40 +149,44 @@ impl ReplicaConfig {
 /// One of the replicas that form a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialReplica {
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// Where its peer port is reached, `HOST:PORT`.
+    /// The replica's peer address, as `HOST:PORT`.
     pub address: String,
 }
 
-/// Where the log is kept.
+/// The storage backend for the Raft log.
 #[derive(Clone, Debug)]
 pub enum StorageKind {
-    /// sled in the data directory.
+    /// A sled database in the data directory.
     Sled,
-    /// Memory, for simulation: what is on the disk survives the replica, not the process.
+    /// An in-memory disk for simulation. The data survives a replica restart, but not the process.
     Memory(MemoryDisk),
 }
 
-/// How long things may take. The defaults and their reasons: a killed leader is replaced after
-/// `election_max` (its lease) plus a random part of `election_min..election_max`, measured at 0.7 s in the
-/// median with these values. The lease and `election_min` together are more than ten times the p99 of an append, and a
-/// lease outlasts four lost heartbeats.
+/// Timeouts and intervals of a replica.
+///
+/// A killed leader is replaced after `election_max` (its lease) plus a random time in
+/// `election_min..election_max`. With the defaults, the measured median is 0.7 s. The lease plus
+/// `election_min` is more than ten times the p99 append latency, and a lease outlasts four lost
+/// heartbeats.
 #[derive(Clone, Debug)]
 pub struct Timings {
-    /// Between two heartbeats of the leader.
+    /// The interval between leader heartbeats.
     pub heartbeat: Duration,
-    /// Least random wait before a campaign, on top of the lease.
+    /// The minimum random delay before a follower starts an election, after the lease has expired.
     pub election_min: Duration,
-    /// Greatest random wait before a campaign; also the leader's lease.
+    /// The maximum random delay before an election. This is also the duration of the leader's
+    /// lease.
     pub election_max: Duration,
-    /// For one whole snapshot to a replica; at least 30 s, or a large one starts over for ever.
+    /// The timeout for sending a whole snapshot to a replica. It must be at least 30 s, because a
+    /// large transfer would otherwise restart forever.
     pub snapshot_transfer: Duration,
-    /// How long `bootstrap` waits for all configured replicas to answer before it refuses.
+    /// How long `bootstrap` waits for all initial replicas to respond before startup fails.
     pub bootstrap_wait: Duration,
-    /// For one short call to another replica.
+    /// The timeout for a short RPC to another replica.
     pub peer_call: Duration,
-    /// How long a leader that stops tries to hand over.
+    /// The timeout for a leadership transfer, for example when the leader shuts down.
     pub hand_over: Duration,
 }
 
@@ -190,29 +204,30 @@ impl Default for Timings {
     }
 }
 
-/// Bounds on what is held in memory and sent at once.
+/// Limits on queue, batch and message sizes.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Entries between two snapshots. Each takes about half a second of one core for 130,000 nodes, and a
-    /// restart applies as many entries in about a second.
+    /// The number of log entries between snapshots. A snapshot of 130,000 nodes takes about half a
+    /// second of one core, and a restart replays this many entries in about a second.
     pub snapshot_every: u64,
-    /// Largest proposal, bytes.
+    /// The maximum size of a proposal, in bytes.
     pub proposal_bytes: usize,
-    /// Proposals that wait for the proposer; more are refused as overload.
+    /// The maximum number of queued proposals. Further proposals are rejected as overload.
     pub queued_proposals: usize,
-    /// Proposals in one batch.
+    /// The maximum number of proposals in a batch.
     pub proposal_batch: usize,
-    /// Batches of proposals under way at once.
+    /// The maximum number of proposal batches in flight.
     pub proposal_batches: usize,
-    /// How long a batch that follows one under way waits for it and for more proposals to join. Fewer and
-    /// larger batches cost less: a disk or a network that takes longer than this for one gets several at once.
+    /// How long a batch collects proposals while it waits for in-flight batches to finish. Fewer,
+    /// larger batches are cheaper. If the disk or network needs longer than this per batch, several
+    /// batches run concurrently.
     pub proposal_linger: Duration,
-    /// Relayed calls under way at once to a leader, or from one follower.
+    /// The maximum number of relayed calls in flight to a leader, or from one follower.
     pub relayed_calls: usize,
-    /// Reads that wait for the next round of confirmation.
+    /// The maximum number of reads that wait for the next leadership confirmation.
     pub queued_reads: usize,
-    /// The highest level of the group that this replica takes part in, below that of its program: as a build of an earlier
-    /// release would, to try an upgrade.
+    /// Caps the feature level that this replica supports. Set it below the binary's level to
+    /// emulate an earlier release when testing an upgrade.
     pub feature_level: u32,
 }
 
@@ -235,15 +250,15 @@ impl Default for Limits {
 /// PEM files for mutual TLS on the peer port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Certificate authority that signed every replica's certificate.
+    /// The certificate of the CA that signed every replica's certificate.
     pub ca: PathBuf,
     /// This replica's certificate.
     pub certificate: PathBuf,
-    /// Its private key.
+    /// This replica's private key.
     pub key: PathBuf,
 }
 
-/// The host part of `HOST:PORT`, without the brackets of an IPv6 address.
+/// Returns the host of `HOST:PORT`, without the brackets of an IPv6 address.
 pub(crate) fn host_of(address: &str) -> Option<&str> {
     let (host, port) = address.rsplit_once(':')?;
     port.parse::<u16>().ok()?;
@@ -251,7 +266,7 @@ pub(crate) fn host_of(address: &str) -> Option<&str> {
     (!host.is_empty()).then_some(host)
 }
 
-/// Whether `address` (`HOST:PORT`) cannot be reached from another machine.
+/// Returns whether `address` (`HOST:PORT`) is a loopback address.
 pub(crate) fn is_loopback(address: &str) -> bool {
     match host_of(address) {
         Some("localhost") => true,
@@ -264,9 +279,8 @@ pub(crate) fn is_loopback(address: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Without it a group could run in clear text over a network because an address looked local.
     #[test]
-    fn only_loopback_addresses_pass_as_loopback() {
+    fn is_loopback_accepts_only_loopback_host_and_port() {
         for (address, expected) in [
             ("127.0.0.1:7000", true),
             ("127.9.8.7:7000", true),

@@ -18,82 +18,83 @@ use crate::{
     levels::Levels,
     log_store::SyncMeter,
     replica_id::ReplicaId,
-    transport::{Channels, VotersLogs},
+    transport::{Channels, VoterLogIds},
     types::{ReplicaInfo, StoredMembership},
     vitals::AllVitals,
 };
 
-/// See [`Context::patience`].
-const PATIENCE_LEASES: u32 = 3;
+/// The number of leader leases that a caller waits for a leader to be elected.
+const LEADER_WAIT_LEASES: u32 = 3;
 
-/// The group that this replica belongs to, and as which of its replicas.
+/// This replica's group ID and its replica ID in that group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct GroupIdentity {
     pub(crate) cluster_id: String,
     pub(crate) replica_id: u64,
 }
 
-/// What is known once this replica belongs to a group and its Raft runs.
+/// The state that exists once this replica has joined a group and Raft is running.
 pub(crate) struct Running {
     pub(crate) identity: GroupIdentity,
     pub(crate) raft: Group,
 }
 
-/// What all parts of one replica share.
+/// State shared by all components of a replica.
 pub(crate) struct Context {
     pub(crate) config: ReplicaConfig,
     pub(crate) store_id: String,
-    /// What waits here are measured by.
+    /// The clock for this replica's timeouts.
     pub(crate) clock: Clock,
-    /// What callers' deadlines count on, and whose wall clock the group is told.
+    /// The clock for callers' deadlines. It also supplies the group's wall time.
     pub(crate) callers_clock: Clock,
-    /// Tasks of Raft, its transport and its timers.
+    /// Spawns the tasks of Raft, its transport and its timers.
     pub(crate) raft_tasks: Arc<dyn Spawner>,
-    /// Tasks that may be slow: relayed calls.
+    /// Spawns relayed calls, which may be slow.
     pub(crate) outer_tasks: Arc<dyn Spawner>,
     pub(crate) channels: Channels,
-    /// Builds, and the level of the group.
+    /// The replicas' builds and the group's feature level.
     pub(crate) levels: Levels,
-    /// Disks and certificates.
+    /// The disk and certificate health of all replicas.
     pub(crate) vitals: AllVitals,
-    /// Where the logs of those ended who voted for this replica.
-    pub(crate) voters_logs: VotersLogs,
+    /// The last log IDs of the replicas that voted for this replica.
+    pub(crate) voter_log_ids: VoterLogIds,
     /// Counts syncs of this replica's log.
     pub(crate) syncs: Arc<SyncMeter>,
     pub(crate) leadership: watch::Sender<Leadership>,
-    /// When a leader, this replica or another, was last known.
+    /// The last time at which this replica knew of a leader, including itself.
     pub(crate) leader_known: watch::Sender<Option<Instant>>,
-    /// The term in which this replica was last elected, and when.
+    /// The term and time of this replica's most recent election win.
     pub(crate) elected: watch::Sender<Option<(u64, Instant)>>,
-    /// Set while this leader hands over; nothing more is proposed in that term.
+    /// Set during a leadership transfer, which blocks new proposals.
     pub(crate) handing_over: watch::Sender<bool>,
     pub(crate) stopped: watch::Sender<Option<StopReason>>,
     pub(crate) stop: CancellationToken,
     running: OnceLock<Running>,
     formed: watch::Sender<bool>,
-    leader_heard: watch::Sender<Option<Instant>>,
+    leader_seen: watch::Sender<Option<Instant>>,
 }
 
-/// Why a replica has stopped by itself.
+/// The reason why a replica stopped.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StopReason {
-    /// It was told to.
+    /// Shutdown was requested.
     #[error("shut down")]
     Shutdown,
-    /// The group no longer names it.
+    /// The replica was removed from the group.
     #[error(
-        "replica {id} was removed from the group; its data directory {data_dir} may be deleted, and its id is never used again"
+        "replica {id} was removed from the group; its data directory {data_dir} may be deleted, \
+         and its id will not be reused"
     )]
     Removed {
-        /// Its id in the group.
+        /// The replica's former ID.
         id: ReplicaId,
-        /// Its data directory.
+        /// The replica's data directory.
         data_dir: String,
     },
-    /// Its storage or its state machine failed.
+    /// The replica's storage or state machine failed.
     #[error("Raft stopped: {0}")]
     Failed(String),
-    /// It was not admitted to a group for a reason that does not pass.
+    /// The replica could not join a group because of a permanent error.
     #[error("{0}")]
     NotFormed(String),
 }
@@ -124,7 +125,7 @@ impl Context {
             channels: parts.channels,
             levels: parts.levels,
             vitals: AllVitals::default(),
-            voters_logs: VotersLogs::default(),
+            voter_log_ids: VoterLogIds::default(),
             syncs: parts.syncs,
             leadership: watch::Sender::new(Leadership::default()),
             leader_known: watch::Sender::new(None),
@@ -134,63 +135,63 @@ impl Context {
             stop: CancellationToken::new(),
             running: OnceLock::new(),
             formed: watch::Sender::new(false),
-            leader_heard: watch::Sender::new(None),
+            leader_seen: watch::Sender::new(None),
         }
     }
 
-    /// A caller's deadline by the clock that waits here are measured by.
-    pub(crate) fn own_deadline(&self, deadline: Instant) -> Instant {
+    /// Converts a deadline on the caller's clock to this replica's clock.
+    pub(crate) fn local_deadline(&self, deadline: Instant) -> Instant {
         self.clock.now() + deadline.since(self.callers_clock.now())
     }
 
-    /// A leader was heard just now.
-    pub(crate) fn heard_leader(&self) {
+    /// Records that a message from the leader has just arrived.
+    pub(crate) fn record_leader_contact(&self) {
         let now = self.clock.now();
-        self.leader_heard.send_if_modified(|heard| {
-            let silent = heard.is_none_or(|heard| now.since(heard) > self.lease());
-            *heard = Some(now);
+        self.leader_seen.send_if_modified(|last| {
+            let silent = last.is_none_or(|last| now.since(last) > self.lease());
+            *last = Some(now);
             silent
         });
     }
 
-    /// Changes when a leader is heard after a silence of a lease.
+    /// Subscribes to leader contact that follows a gap of more than one lease.
     pub(crate) fn leader_returns(&self) -> watch::Receiver<Option<Instant>> {
-        self.leader_heard.subscribe()
+        self.leader_seen.subscribe()
     }
 
-    /// Since a leader was last heard.
+    /// Returns the time since the last message from a leader.
     pub(crate) fn leader_contact(&self) -> Option<Duration> {
-        let heard = *self.leader_heard.borrow();
-        heard.map(|heard| self.clock.now().since(heard))
+        let last = *self.leader_seen.borrow();
+        last.map(|last| self.clock.now().since(last))
     }
 
-    /// How long after its last quorum no other replica can lead.
+    /// Returns how long after a quorum acknowledgment no other replica can become leader.
     pub(crate) fn lease(&self) -> Duration {
         self.config.timings.election_max
     }
 
-    /// For how long callers are held while nobody leads: several elections. Then they are told, for they may reach more than
-    /// this replica does.
-    pub(crate) fn patience(&self) -> Duration {
-        self.lease() * PATIENCE_LEASES
+    /// Returns how long callers wait for a leader, which covers several elections. Callers then get
+    /// an error, because they may be able to reach a leader that this replica cannot.
+    pub(crate) fn leader_wait_limit(&self) -> Duration {
+        self.lease() * LEADER_WAIT_LEASES
     }
 
     pub(crate) fn running(&self) -> Option<&Running> {
         self.running.get()
     }
 
-    /// Raft runs from now on; the first call counts.
+    /// Marks Raft as running. Only the first call has an effect.
     pub(crate) fn set_running(&self, running: Running) {
         let _ = self.running.set(running);
         self.formed.send_replace(true);
     }
 
-    /// Turns true once Raft runs.
+    /// Returns a receiver that becomes true once Raft is running.
     pub(crate) fn formed(&self) -> watch::Receiver<bool> {
         self.formed.subscribe()
     }
 
-    /// Ends everything; the first reason counts.
+    /// Stops the replica. Only the first reason is recorded.
     pub(crate) fn stop_with(&self, reason: StopReason) {
         let first = self.stopped.send_if_modified(|stopped| match stopped {
             Some(_) => false,
@@ -201,16 +202,16 @@ impl Context {
         });
         if first {
             match reason {
-                StopReason::Shutdown => tracing::info!("replica stops"),
+                StopReason::Shutdown => tracing::info!("replica is stopping"),
                 StopReason::Removed { .. } | StopReason::Failed(_) | StopReason::NotFormed(_) => {
-                    tracing::error!(%reason, "replica stops");
+                    tracing::error!(%reason, "replica is stopping");
                 }
             }
         }
         self.stop.cancel();
     }
 
-    /// Who this replica is, as it tells others.
+    /// Returns the identity that this replica sends to its peers.
     pub(crate) fn identity(&self) -> peer::PeerIdentity {
         let group = self.running().map(|running| &running.identity);
         peer::PeerIdentity {
@@ -220,14 +221,14 @@ impl Context {
         }
     }
 
-    /// The newest membership that this replica knows, agreed on or not.
+    /// Returns the latest membership, which may be uncommitted.
     pub(crate) fn membership(&self) -> Option<Arc<StoredMembership>> {
         let metrics = self.running()?.raft.server_metrics();
         Some(metrics.borrow_watched().membership_config.clone())
     }
 
-    /// The newest membership that is agreed on; before the first one is, the one the group starts from.
-    pub(crate) fn agreed_membership(&self) -> Option<Arc<StoredMembership>> {
+    /// Returns the latest committed membership, or the initial membership if none is committed.
+    pub(crate) fn committed_membership(&self) -> Option<Arc<StoredMembership>> {
         let metrics = self.running()?.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let committed = &metrics.committed_membership_config;
@@ -239,12 +240,12 @@ impl Context {
         is_first.then(|| Arc::clone(first))
     }
 
-    /// What the newest membership says about replica `id`.
+    /// Returns the entry of replica `id` in the latest membership.
     pub(crate) fn member(&self, id: u64) -> Option<ReplicaInfo> {
         self.membership()?.get_node(&id).cloned()
     }
 
-    /// All other replicas of the newest membership.
+    /// Returns all other replicas in the latest membership.
     pub(crate) fn others(&self) -> BTreeMap<u64, ReplicaInfo> {
         let own_id = self.running().map(|running| running.identity.replica_id);
         let Some(membership) = self.membership() else {
@@ -257,7 +258,7 @@ impl Context {
             .collect()
     }
 
-    /// The envelope of a message to replica `to` with store `store_id`.
+    /// Builds the envelope for a message to replica `to` with store `store_id`.
     pub(crate) fn envelope(&self, to: u64, store_id: &str) -> peer::Envelope {
         peer::Envelope {
             from: Some(self.identity()),
@@ -267,26 +268,26 @@ impl Context {
         }
     }
 
-    /// Lets a message in, or says why not: the sender's id.
+    /// Checks a peer message's envelope and returns the sender's replica ID.
     pub(crate) fn admit(&self, envelope: Option<&peer::Envelope>) -> Result<u64, Status> {
         let running = self.running().ok_or_else(|| {
             Status::failed_precondition(format!(
-                "replica {:?} with store {} belongs to no group",
+                "replica {:?} with store {} has not joined a group",
                 self.config.name, self.store_id
             ))
         })?;
         let envelope =
-            envelope.ok_or_else(|| Status::invalid_argument("message without envelope"))?;
-        // One that is not agreed on may never be: a leader that only it shuts out could not take it back.
-        let stored = self.agreed_membership();
+            envelope.ok_or_else(|| Status::invalid_argument("the peer message has no envelope"))?;
+        // An uncommitted membership must not block the leader that would revert it.
+        let stored = self.committed_membership();
         let membership = stored.as_deref();
-        let known = Known {
+        let check = EnvelopeCheck {
             identity: &running.identity,
             store_id: &self.store_id,
             membership_index: membership
                 .and_then(|stored| stored.log_id().map(|log_id| log_id.index)),
         };
-        known.admit(envelope, |id| {
+        check.admit(envelope, |id| {
             membership
                 .and_then(|membership| membership.get_node(&id))
                 .map(|info| info.store_id.as_str())
@@ -294,16 +295,16 @@ impl Context {
     }
 }
 
-/// What decides whether a message is let in.
-struct Known<'a> {
+/// The local state against which a peer message's envelope is checked.
+struct EnvelopeCheck<'a> {
     identity: &'a GroupIdentity,
     store_id: &'a str,
-    /// `None` before the first membership.
+    /// The log index of the membership, or `None` if there is no membership yet.
     membership_index: Option<u64>,
 }
 
-impl Known<'_> {
-    /// `store_of` says which store the newest membership that is agreed on names for a replica.
+impl EnvelopeCheck<'_> {
+    /// `store_of` returns a replica's store ID in the latest committed membership.
     fn admit<'m>(
         &self,
         envelope: &peer::Envelope,
@@ -333,7 +334,7 @@ impl Known<'_> {
                 "replica {} has store {store_id} in this group, the message is from store {}; a replica that lost its data must be removed and added again",
                 from.replica_id, from.store_id
             ))),
-            // A replica that lags may hear first from one that was added since.
+            // The leader of a lagging replica may have been added after its membership.
             None if self.membership_index.is_none_or(|own| envelope.membership_index > own) => {
                 Ok(from.replica_id)
             }
@@ -370,10 +371,8 @@ mod tests {
         }
     }
 
-    /// Without it a replica that was removed, or that lost its store, would be heard; or one that lags could
-    /// never catch up from a leader that was added since.
     #[test]
-    fn who_is_heard() {
+    fn only_current_or_newly_added_members_are_admitted() {
         let identity = GroupIdentity { cluster_id: "group".to_owned(), replica_id: 1 };
         let store_of = |id| (id == 2).then_some("two");
         let cases = [
@@ -381,14 +380,14 @@ mod tests {
             ("another store", Some(5), envelope("group", (2, "new"), 9), false),
             ("another group", Some(5), envelope("other", (2, "two"), 5), false),
             ("removed", Some(5), envelope("group", (3, "three"), 4), false),
-            ("unknown to the same membership", Some(5), envelope("group", (3, "three"), 5), false),
-            ("unknown to the first membership", Some(0), envelope("group", (3, "three"), 0), false),
-            ("added since", Some(5), envelope("group", (14, "new"), 6), true),
+            ("not in the same membership", Some(5), envelope("group", (3, "three"), 5), false),
+            ("not in the initial membership", Some(0), envelope("group", (3, "three"), 0), false),
+            ("added in a newer membership", Some(5), envelope("group", (14, "new"), 6), true),
             ("before the first membership", None, envelope("group", (14, "new"), 0), true),
         ];
-        for (case, membership_index, envelope, heard) in cases {
-            let known = Known { identity: &identity, store_id: "one", membership_index };
-            assert_eq!(known.admit(&envelope, store_of).is_ok(), heard, "{case}");
+        for (case, membership_index, envelope, admitted) in cases {
+            let check = EnvelopeCheck { identity: &identity, store_id: "one", membership_index };
+            assert_eq!(check.admit(&envelope, store_of).is_ok(), admitted, "{case}");
         }
     }
 }

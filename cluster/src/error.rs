@@ -1,35 +1,37 @@
 use std::{io, path::PathBuf};
 
-/// What to do with a directory that a replica cannot go on from.
+/// The recovery advice for a damaged data directory.
 const REJOIN: &str = "do not repair it in place: remove this replica from the group, empty its data directory, and \
      start it again so that it joins as a new replica";
 
-/// Why a store does not open, or no longer writes.
+/// An error from opening or writing a replica's storage.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The operating system refused; never retried, since a failed sync may already have dropped the data.
+    /// An I/O operation failed. It is never retried, because a failed sync may have dropped the
+    /// data.
     #[error("cannot {action} {}: {source}", path.display())]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
         /// The file or directory.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: io::Error,
     },
-    /// sled refused.
+    /// A sled operation failed.
     #[error("cannot {action} the log in {}: {source}", path.display())]
     Engine {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
         /// The log's directory.
         path: PathBuf,
-        /// Why not.
+        /// The underlying error.
         source: sled::Error,
     },
     /// Another process has the directory open.
     #[error(
-        "data directory {} is in use by another process: stop that one, or give this replica a directory of its own",
+        "data directory {} is in use by another process: stop that process, or give this replica \
+         a separate directory",
         directory.display()
     )]
     InUse {
@@ -38,16 +40,16 @@ pub enum StoreError {
     },
     /// A newer version wrote the directory.
     #[error(
-        "data directory {} has format version {found}, this program knows up to {supported}: start the newer version \
-         that wrote it",
+        "data directory {} has format version {found}, but this binary supports up to \
+         {supported}: start the newer version that wrote it",
         directory.display()
     )]
     NewerFormat {
         /// The data directory.
         directory: PathBuf,
-        /// The format version in it.
+        /// The directory's format version.
         found: u32,
-        /// The newest that this program knows.
+        /// The newest format version that this binary supports.
         supported: u32,
     },
     /// The directory belongs to another replica of the group.
@@ -58,9 +60,9 @@ pub enum StoreError {
     OtherReplica {
         /// The data directory.
         directory: PathBuf,
-        /// The replica that it belongs to.
+        /// The ID of the replica that owns the directory.
         found: u64,
-        /// The replica that opened it.
+        /// The ID of the replica that opened the directory.
         expected: u64,
     },
     /// The directory belongs to another cluster.
@@ -72,9 +74,9 @@ pub enum StoreError {
     OtherCluster {
         /// The data directory.
         directory: PathBuf,
-        /// The cluster that it belongs to.
+        /// The ID of the cluster that owns the directory.
         found: String,
-        /// The cluster that the replica was told.
+        /// The cluster ID that the replica expected.
         expected: String,
     },
     /// Acknowledged data is missing or altered.
@@ -82,50 +84,51 @@ pub enum StoreError {
     Damaged {
         /// The file or directory.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         what: String,
     },
-    /// A snapshot file that this version cannot read.
-    #[error("snapshot {} needs {needed}, this program knows up to {supported}: start the version that wrote it", path.display())]
+    /// The snapshot file is too new for this binary to read.
+    #[error("snapshot {} needs {needed}, but this binary supports up to {supported}: start the \
+         version that wrote it", path.display())]
     NewerSnapshot {
-        /// The file.
+        /// The snapshot file.
         path: PathBuf,
-        /// What the file needs.
+        /// The version that the file requires.
         needed: String,
-        /// What this program offers.
+        /// The newest version that this binary supports.
         supported: u32,
     },
-    /// A snapshot that the leader sent and that is not used.
-    #[error("the snapshot received is refused: {what}; the leader sends it again")]
+    /// A snapshot received from the leader was rejected.
+    #[error("the received snapshot was rejected: {what}; the leader will resend it")]
     SnapshotRefused {
-        /// What is wrong with it.
+        /// The reason for the rejection.
         what: String,
     },
-    /// An entry that no replica would store.
-    #[error("entry {index} has {bytes} bytes, the limit is {limit}: propose less at once")]
+    /// A log entry exceeds the size limit.
+    #[error("entry {index} has {bytes} bytes, but the limit is {limit}: submit a smaller proposal")]
     EntryTooLarge {
-        /// Its log index.
+        /// The entry's log index.
         index: u64,
-        /// Its size.
+        /// The entry's size in bytes.
         bytes: usize,
         /// The largest size allowed.
         limit: usize,
     },
-    /// An entry that does not follow on the last one: a defect of the caller.
-    #[error("entry {found} does not follow on the log, which expects {expected}")]
+    /// An appended entry does not directly follow the last entry. This is a bug in the caller.
+    #[error("cannot append entry {found}: the next log index is {expected}")]
     Gap {
-        /// The index that came.
+        /// The index of the rejected entry.
         found: u64,
-        /// The index that would follow.
+        /// The next index of the log.
         expected: u64,
     },
-    /// The storage thread has ended, after a fault that it reported or because the store was closed.
+    /// The storage thread has exited, because it reported a fault or the store was closed.
     #[error("the log store is closed")]
     Closed,
 }
 
 impl StoreError {
-    /// For `map_err`: the operating system's refusal to `action` on `path`.
+    /// Returns a `map_err` closure that wraps an I/O error from `action` on `path`.
     pub(crate) fn io(
         action: &'static str,
         path: impl Into<PathBuf>,
@@ -134,12 +137,12 @@ impl StoreError {
         move |source| Self::Io { action, path, source }
     }
 
-    /// Acknowledged data in `path` is missing or altered.
+    /// Returns the error for missing or altered acknowledged data in `path`.
     pub(crate) fn damaged(path: impl Into<PathBuf>, what: impl Into<String>) -> Self {
         Self::Damaged { path: path.into(), what: what.into() }
     }
 
-    /// As openraft takes errors.
+    /// Converts this error to the `io::Error` that openraft expects.
     pub(crate) fn into_io(self) -> io::Error {
         io::Error::other(self)
     }

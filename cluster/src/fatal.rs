@@ -1,31 +1,32 @@
 use std::{error::Error, fmt, process, sync::Arc};
 
-/// The exit code after a fault that this replica must not survive; the same as for a refused command.
+/// The exit code after a fatal fault. A rejected CLI command exits with the same code.
 const FAULT_EXIT_CODE: i32 = 1;
 
-/// What happens at a fault that this replica must not survive: a failed write or sync, an entry that cannot be
-/// applied. The process ends; a test may watch instead, and then nothing is acknowledged any more.
+/// The handler for fatal faults, such as a failed write or sync, or an entry that cannot be
+/// applied. In production the process exits. A test may observe the fault instead, and the replica
+/// then acknowledges no more writes.
 #[derive(Clone)]
 pub struct FatalHook(Arc<Hook>);
 
 type Hook = dyn Fn(&(dyn Error + 'static)) + Send + Sync;
 
 impl FatalHook {
-    /// Says what happened on standard error and in the log, and ends the process at once.
+    /// Returns a hook that logs the fault, prints it to standard error and exits the process.
     pub fn exit() -> Self {
         Self::new(|fault| {
-            tracing::error!(%fault, "this replica stops");
+            tracing::error!(%fault, "replica is stopping after a fatal fault");
             eprintln!("navarch: fatal: {fault}");
             process::exit(FAULT_EXIT_CODE);
         })
     }
 
-    /// Calls `hook` instead.
+    /// Returns a hook that passes the fault to `hook` instead of exiting.
     pub fn new(hook: impl Fn(&(dyn Error + 'static)) + Send + Sync + 'static) -> Self {
         Self(Arc::new(hook))
     }
 
-    /// Reports `fault`; with [`FatalHook::exit`] it does not return.
+    /// Reports `fault`. With [`FatalHook::exit`], this call does not return.
     pub(crate) fn report(&self, fault: &(dyn Error + 'static)) {
         (self.0)(fault);
     }

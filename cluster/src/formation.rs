@@ -1,16 +1,17 @@
-//! How replicas without a group come to belong to one, safe to repeat and to interrupt anywhere.
+//! Group formation. Every step is idempotent and safe to interrupt.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | this one | the loop: ask the configured replicas, decide, act |
-//! | `decision` | what to do, from what they answered |
-//! | `plan` | what the forming replica has decided, on disk before anyone is told |
+//! | this module | the loop that probes the initial replicas and acts on the result |
+//! | `decision` | chooses the next action from the probe responses |
+//! | `plan` | the bootstrap plan, which is persisted before any replica is invited |
 //!
-//! One replica forms the group: the one with `bootstrap`, else the one whose name comes first. It waits until
-//! all initial replicas have answered with their store ids, writes the plan, claims its own identity, invites
-//! the others, and initialises its log with a membership that names every store. A kill at any step leaves
-//! either nothing told to anyone, or a plan that the restarted replica goes on with. All others join the group
-//! whose membership names their store, by invitation or by asking, and never another.
+//! One replica bootstraps the group: the replica with `bootstrap` set, or else the replica whose
+//! name sorts first. It waits for the store IDs of all initial replicas, writes the plan, persists
+//! its identity, invites the others, and initializes its log with a membership that lists every
+//! store. If it is killed, either no replica has been invited, or it resumes from the plan on
+//! restart. The other replicas join only the group whose membership lists their store, which they
+//! learn from an invitation or by polling.
 
 mod decision;
 mod plan;
@@ -22,43 +23,43 @@ use navarch_host::Instant;
 use navarch_proto::peer;
 use tokio::sync::mpsc;
 
-pub(crate) use decision::{Answer, Decision, Own, decide};
+pub(crate) use decision::{Answer, Decision, LocalReplica, decide};
 pub(crate) use plan::{Plan, PlanFile};
 
 use crate::{
     context::{Context, GroupIdentity},
     replica_error::StartError,
-    transport::{JoinDecision, Lane, say_hello},
+    transport::{JoinDecision, Lane, send_hello},
     types::ReplicaInfo,
 };
 
-/// Between two rounds of questions.
-const ASK_AGAIN: Duration = Duration::from_millis(200);
+/// The interval between probes of the initial replicas.
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How an unformed replica came to a group.
+/// The result of a new replica's search for a group.
 pub(crate) enum Outcome {
-    /// It forms the group by this plan, which is on disk.
+    /// This replica bootstraps the group from the given persisted plan.
     Formed(Plan),
-    /// It was named by a group's membership.
+    /// An existing group's membership lists this replica.
     Joined(GroupIdentity),
-    /// It was invited; the invitation waits for the answer.
+    /// This replica received an invitation, which still needs a response.
     Invited(JoinDecision),
-    /// The replica stopped first.
+    /// The replica stopped before it found a group.
     Stopped,
 }
 
-/// Asks and waits until this replica belongs to a group. A replica with `bootstrap` gives up instead when the
-/// group must not be formed.
+/// Probes the initial replicas until this replica belongs to a group. With `bootstrap` set, returns
+/// an error if the group cannot be formed safely.
 pub(crate) async fn find_group(
     context: &Context,
     plans: &PlanFile,
     invitations: &mut mpsc::Receiver<JoinDecision>,
 ) -> Result<Outcome, StartError> {
     let deadline = context.clock.now() + context.config.timings.bootstrap_wait;
-    let mut said = String::new();
+    let mut last_logged = String::new();
     loop {
-        let answers = ask_all(context).await;
-        match decide(&own(context), &answers) {
+        let answers = probe_all(context).await;
+        match decide(&local_replica(context), &answers) {
             Decision::Form(infos) => {
                 let plan = Plan::new(context.store_id.clone(), infos);
                 plans.write(&plan)?;
@@ -68,30 +69,30 @@ pub(crate) async fn find_group(
             Decision::Refuse(reason) if context.config.bootstrap => {
                 return Err(StartError::Bootstrap(reason));
             }
-            Decision::Wait(reason) if gives_up(context, deadline) => {
+            Decision::Wait(reason) if bootstrap_timed_out(context, deadline) => {
                 return Err(StartError::Bootstrap(reason));
             }
             Decision::Refuse(reason) | Decision::Wait(reason) => {
-                if said != reason {
+                if last_logged != reason {
                     tracing::info!(replica = %context.config.name, "no group yet: {reason}");
-                    said = reason;
+                    last_logged = reason;
                 }
             }
         }
         tokio::select! {
             () = context.stop.cancelled() => return Ok(Outcome::Stopped),
             Some(invitation) = invitations.recv() => return Ok(Outcome::Invited(invitation)),
-            () = context.clock.sleep(ASK_AGAIN) => {}
+            () = context.clock.sleep(PROBE_INTERVAL) => {}
         }
     }
 }
 
-fn gives_up(context: &Context, deadline: Instant) -> bool {
+fn bootstrap_timed_out(context: &Context, deadline: Instant) -> bool {
     context.config.bootstrap && context.clock.now() >= deadline
 }
 
-fn own(context: &Context) -> Own<'_> {
-    Own {
+fn local_replica(context: &Context) -> LocalReplica<'_> {
+    LocalReplica {
         name: &context.config.name,
         address: &context.config.advertised,
         public_address: &context.config.public_address,
@@ -101,29 +102,30 @@ fn own(context: &Context) -> Own<'_> {
     }
 }
 
-async fn ask_all(context: &Context) -> Vec<Answer> {
+async fn probe_all(context: &Context) -> Vec<Answer> {
     let others = context.config.initial_replicas.iter();
     let others = others.filter(|replica| replica.name != context.config.name);
-    let asked = others.map(|replica| async {
-        Answer { replica: replica.clone(), answer: say_hello(context, &replica.address).await }
+    let probes = others.map(|replica| async {
+        Answer { replica: replica.clone(), answer: send_hello(context, &replica.address).await }
     });
-    join_all(asked).await
+    join_all(probes).await
 }
 
-/// Invites the other replicas of `plan`, each once: one that does not hear it asks later by itself.
+/// Invites each other replica in `plan` once. A replica that misses the invitation finds the group
+/// by polling.
 pub(crate) async fn invite_all(context: &Arc<Context>, plan: &Plan) {
     let invited = plan.others().map(|(id, info)| {
         let identity = GroupIdentity { cluster_id: plan.cluster_id.clone(), replica_id: id };
         async move {
             if let Err(reason) = invite(context, &identity, &info).await {
-                tracing::info!(replica = id, address = %info.address, %reason, "not invited yet");
+                tracing::info!(replica = id, address = %info.address, %reason, "could not invite the replica; it will join by polling");
             }
         }
     });
     join_all(invited).await;
 }
 
-/// Tells the replica at `info` that it belongs to the group as `identity`; safe to repeat.
+/// Invites the replica at `info` to join the group as `identity`. The call is idempotent.
 pub(crate) async fn invite(
     context: &Context,
     identity: &GroupIdentity,
@@ -141,6 +143,6 @@ pub(crate) async fn invite(
     match context.clock.timeout(context.config.timings.peer_call, invited).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(_) => Err("no answer in time".to_owned()),
+        Err(_) => Err("the request timed out".to_owned()),
     }
 }

@@ -10,13 +10,13 @@ use crate::{
     replica_id::ReplicaId,
 };
 
-/// How long a hand-over waits for the answers to what was proposed; several appends' worth.
+/// How long a leadership transfer waits for in-flight proposals. This covers several appends.
 const DRAIN: Duration = Duration::from_millis(100);
 
-/// Hands leadership to `to`, or to the other voter that lacks least: the new leader.
+/// Transfers leadership to `to`, or to the most up-to-date other voter, and returns the new leader.
 ///
-/// Nothing new is proposed from now on; what was proposed is answered first, so that a hand-over loses no
-/// answer. A target that does not take over leaves the group to elect a leader in the usual time.
+/// New proposals are rejected and in-flight proposals finish first, so that no response is lost. If
+/// the target does not take over, the group holds a normal election.
 pub(crate) async fn transfer_leadership(
     context: &Context,
     proposer: &Proposer,
@@ -29,9 +29,9 @@ pub(crate) async fn transfer_leadership(
         return Ok(own_id);
     }
     let target = choose_target(running, to, context.lease())?;
-    let handing_over = HandingOver::begin(context);
+    let handing_over = TransferGuard::begin(context);
     let taken_over = async {
-        // A proposal that takes longer is waiting for something that a hand-over would not hurt.
+        // A proposal that takes longer is stalled anyway, so the transfer does not wait.
         let _ = context.clock.timeout(DRAIN, proposer.drained()).await;
         let triggered = running.raft.trigger().transfer_leader(target.0).await;
         triggered.map_err(|_| MembershipError::Stopping)?;
@@ -46,24 +46,24 @@ pub(crate) async fn transfer_leadership(
         Ok(result) => result,
         Err(_) => Err(MembershipError::BadTarget {
             id: target,
-            reason: "it did not take over in time; an election follows".to_owned(),
+            reason: "it did not take over in time; the group will hold an election".to_owned(),
         }),
     };
     drop(handing_over);
     result
 }
 
-/// Set for as long as it lives, also if whoever asked for the hand-over gives up.
-struct HandingOver<'a>(&'a Context);
+/// Sets the leadership transfer flag and clears it on drop, even if the caller cancels.
+struct TransferGuard<'a>(&'a Context);
 
-impl<'a> HandingOver<'a> {
+impl<'a> TransferGuard<'a> {
     fn begin(context: &'a Context) -> Self {
         context.handing_over.send_replace(true);
         Self(context)
     }
 }
 
-impl Drop for HandingOver<'_> {
+impl Drop for TransferGuard<'_> {
     fn drop(&mut self) {
         self.0.handing_over.send_replace(false);
     }
@@ -81,9 +81,9 @@ fn choose_target(
         let replication = metrics.replication.as_ref();
         replication.and_then(|matched| matched.get(&id).copied().flatten())
     };
-    let heard = |id: u64| {
+    let reachable = |id: u64| {
         let heartbeat = metrics.heartbeat.as_ref();
-        let last = heartbeat.and_then(|heard| heard.get(&id).copied().flatten());
+        let last = heartbeat.and_then(|reachable| reachable.get(&id).copied().flatten());
         last.is_some_and(|last| last.elapsed() <= lease)
     };
     let bad = |id: u64, reason: &str| MembershipError::BadTarget {
@@ -93,12 +93,12 @@ fn choose_target(
     let mut voters = metrics.membership_config.voter_ids().filter(|&id| id != own_id);
     match to {
         None => voters
-            .filter(|&id| heard(id))
+            .filter(|&id| reachable(id))
             .max_by_key(|&id| matched(id))
             .map(ReplicaId)
-            .ok_or_else(|| bad(own_id, "no other voter answers")),
+            .ok_or_else(|| bad(own_id, "no other voter is reachable")),
         Some(to) if !voters.any(|id| id == to.0) => Err(bad(to.0, "it is not a voter")),
-        Some(to) if !heard(to.0) => Err(bad(to.0, "it does not answer")),
+        Some(to) if !reachable(to.0) => Err(bad(to.0, "it is unreachable")),
         Some(to) => Ok(to),
     }
 }

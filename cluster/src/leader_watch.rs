@@ -8,10 +8,10 @@ use crate::{
     replica_id::ReplicaId,
 };
 
-/// Keeps [`Context::leadership`] up to date until the replica stops, and notices a Raft that has died.
+/// Keeps [`Context::leadership`] up to date until the replica stops, and detects fatal Raft errors.
 ///
-/// Raft tells of a change only when a vote changes: a leader that is cut off is not told. So while this
-/// replica leads, the age of the last quorum's acknowledgement is looked at several times a lease.
+/// Raft reports a change only when a vote changes, so a partitioned leader gets no notification.
+/// This task therefore checks the age of the last quorum acknowledgment several times per lease.
 pub(crate) async fn watch_leadership(context: Arc<Context>) {
     let Some(running) = context.running() else {
         return;
@@ -46,7 +46,7 @@ pub(crate) async fn watch_leadership(context: Arc<Context>) {
             },
             _ = handing_over.changed() => {}
             _ = leader_returns.changed() => {}
-            // A new leader serves from its first acknowledgement on, not from the next look at the clock.
+            // A new leader must serve from its first acknowledgment, without waiting for the timer.
             _ = all.changed(), if leads && !now.local => {}
             () = context.clock.sleep(check_interval(&context)) => {}
         }
@@ -68,26 +68,27 @@ fn current(context: &Context, running: &Running) -> Leadership {
     let local = age.is_some_and(|age| age <= context.lease());
     let just_elected = leads && age.is_none();
     let cut_off = age.is_some_and(|age| age > context.lease());
-    // Raft keeps the name of a leader that died until another one stands for election.
-    let heard = || {
+    // Raft keeps reporting a dead leader until another replica starts an election.
+    let reachable = || {
         let contact = context.leader_contact();
         contact.is_some_and(|contact| contact <= context.lease())
     };
     let leader = metrics.current_leader.filter(|&id| match id == own_id {
         true => local,
-        false => heard(),
+        false => reachable(),
     });
     let term = metrics.vote.leader_id.term;
     Leadership { term, leader: leader.map(ReplicaId), local, just_elected, cut_off }
 }
 
-/// Whether this replica leads and a quorum answered a message that it sent within `age`.
+/// Returns whether this replica is the leader and a quorum acknowledged a message sent within
+/// `age`.
 pub(crate) fn quorum_acknowledged_within(running: &Running, age: Duration) -> bool {
     quorum_age(running).is_some_and(|last| last <= age)
 }
 
-/// How long ago this leader sent the last message that a quorum has answered; none before the first of its term, and
-/// for whoever does not lead.
+/// Returns the age of the last message that a quorum acknowledged. Returns `None` if this replica
+/// is not the leader or has no acknowledgment in its term yet.
 fn quorum_age(running: &Running) -> Option<Duration> {
     let metrics = running.raft.metrics();
     let metrics = metrics.borrow_watched();

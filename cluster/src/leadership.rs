@@ -1,22 +1,26 @@
 use crate::replica_id::ReplicaId;
 
-/// Who leads, as this replica knows it.
+/// This replica's view of the group's leadership.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The term; two leaders can bear one term in turn, so it is no fence by itself.
+    /// The Raft term. Two successive leaders can share a term, so it is not a fencing token by
+    /// itself.
     pub term: u64,
-    /// The leader, while one is known.
+    /// The current leader, if known.
     pub leader: Option<ReplicaId>,
-    /// This replica leads, and a quorum has confirmed it within the lease.
+    /// Whether this replica is the leader and a quorum has confirmed it within the lease.
     pub local: bool,
-    /// It was elected, and no quorum has answered it since: it may propose nothing yet.
+    /// Whether this replica won an election but has no quorum acknowledgment yet, so it cannot
+    /// propose.
     pub just_elected: bool,
-    /// It leads as far as it knows, but no quorum has confirmed it for longer than the lease: another may lead by now.
+    /// Whether this replica considers itself the leader but its lease has expired. Another replica
+    /// may already be the leader.
     pub cut_off: bool,
 }
 
 impl Leadership {
-    /// Whether this replica leads as far as it knows, and a quorum has confirmed that within the lease, or is just being asked.
+    /// Returns whether this replica is a leader with a valid lease, or awaits its first quorum
+    /// acknowledgment.
     pub fn is_elected(&self) -> bool {
         self.local || self.just_elected
     }

@@ -1,23 +1,23 @@
-//! Agreement among replicas: openraft on sled, bytes in and bytes out, without domain knowledge.
+//! Raft consensus on openraft and sled. Commands and responses are opaque bytes to this crate.
 //!
-//! | module | for |
+//! | module | purpose |
 //! |---|---|
-//! | `replica`, `replica_parts`, `start`, `raft_start` | the handle that everything else is behind, and how a replica comes up |
-//! | `config`, `replica_error`, `replica_id` | what a replica must know, and why something is refused |
-//! | `formation` | how replicas without a group come to belong to one |
-//! | `membership`, `removal` | adding, promoting and removing replicas; noticing that one was removed |
-//! | `leadership`, `leader_watch`, `hand_over` | who leads; noticing that it changes; handing it over |
-//! | `proposer`, `read_index`, `relay` | writes, reads, and calls that only the leader can answer |
-//! | `status`, `wall_clock` | the group as a replica sees it; the group's wall clock |
-//! | `transport`, `tls` | the peer port, and certificates for it |
-//! | `levels` | builds of several releases in one group |
-//! | `vitals` | what replicas tell each other of their disks and certificates |
-//! | `context` | what all parts of one replica share |
-//! | `state_machine` | the door to the state that is agreed on |
-//! | `export`, `saved_snapshot`, `restore`, `peer_probe` | snapshots for people: from a group to a file, and from a file to a new group |
+//! | `replica`, `replica_parts`, `start`, `raft_start` | the public replica handle and its startup |
+//! | `config`, `replica_error`, `replica_id` | replica configuration, errors and IDs |
+//! | `formation` | bootstrapping a new group |
+//! | `membership`, `removal` | adding, promoting and removing replicas; detecting removal |
+//! | `leadership`, `leader_watch`, `hand_over` | leadership state, monitoring and transfer |
+//! | `proposer`, `read_index`, `relay` | writes, linearizable reads, and calls forwarded to the leader |
+//! | `status`, `wall_clock` | group status and the group's wall clock |
+//! | `transport`, `tls` | the peer port and its certificates |
+//! | `levels` | feature levels for groups that mix releases |
+//! | `vitals` | disk and certificate health that replicas exchange |
+//! | `context` | state shared by all components of a replica |
+//! | `state_machine` | the interface to the replicated state |
+//! | `export`, `saved_snapshot`, `restore`, `peer_probe` | backup to a file and restore into a new group |
 //! | `storage`, `log_store`, `snapshot_store`, `directory` | the log, snapshots, and the data directory |
-//! | `types`, `group`, `codec` | openraft's types, its handle, and the same as messages |
-//! | `error`, `fatal` | why a store fails, and what happens then |
+//! | `types`, `group`, `codec` | openraft's types and handle, and their protobuf encoding |
+//! | `error`, `fatal` | storage errors and fatal fault handling |
 
 mod codec;
 mod config;
@@ -67,7 +67,7 @@ pub use fatal::FatalHook;
 pub use leadership::Leadership;
 pub use levels::{Build, LevelHold, ReplicaBuild};
 pub use log_store::{LogSyncs, MemoryDisk};
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released name")]
 pub use peer_probe::Presence;
 pub use peer_probe::{Answering, PeerProbe, probe_peers, probe_peers as who_answers};
 pub use proposer::Applied;

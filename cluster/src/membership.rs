@@ -18,36 +18,38 @@ use crate::{
     proposer::Proposer,
     replica_error::MembershipError,
     replica_id::ReplicaId,
-    transport::say_hello,
+    transport::send_hello,
     types::{ReplicaInfo, StoredMembership, TypeConfig},
 };
 
-/// Ids of replicas that are added start above those of the initial replicas.
+/// The lowest ID for an added replica. Lower IDs are reserved for the initial replicas.
 pub(crate) const FIRST_ADDED_ID: u64 = crate::config::MAX_INITIAL_REPLICAS as u64 + 1;
-/// A learner this close behind catches up within one batch, while the change of the membership commits.
+/// The maximum lag at which a learner can be promoted. One batch closes this gap while the
+/// membership change commits.
 const CAUGHT_UP_ENTRIES: u64 = 256;
-/// Between two looks at how far a learner is.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-/// A change of voters takes milliseconds; one that is half done this long was left by a former leader.
+/// The interval between checks of a learner's replication progress.
+const PROGRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The interval between checks for a joint configuration left by a former leader. A normal voter
+/// change takes milliseconds.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
 
 type WriteResult =
     Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
-/// Changes who is in the group, one change at a time; on the leader only.
+/// Applies membership changes on the leader, one at a time.
 pub(crate) struct Membership {
     context: Arc<Context>,
     proposer: Arc<Proposer>,
-    one_at_a_time: Mutex<()>,
+    change_lock: Mutex<()>,
 }
 
 impl Membership {
     pub(crate) fn new(context: Arc<Context>, proposer: Arc<Proposer>) -> Self {
-        Self { context, proposer, one_at_a_time: Mutex::new(()) }
+        Self { context, proposer, change_lock: Mutex::new(()) }
     }
 
-    /// Adds the waiting replica `name` at `address` as a learner, under an id that was never used. Safe to
-    /// repeat.
+    /// Adds the waiting replica `name` at `address` as a learner with a new ID. The call is
+    /// idempotent.
     pub(crate) async fn add_learner(
         &self,
         name: &str,
@@ -60,8 +62,8 @@ impl Membership {
         let id = match id {
             Some(id) => id,
             None => {
-                // Each change follows on a membership of its own, whose index no other change can have
-                // followed on: so no id comes twice.
+                // Each change is based on a different membership log index, so IDs derived from
+                // that index are never reused.
                 let stored = stored(running);
                 let id = index_of(&stored) + FIRST_ADDED_ID;
                 let change = ChangeMembers::AddNodes([(id, info.clone())].into());
@@ -76,14 +78,15 @@ impl Membership {
                 name: name.to_owned(),
                 address: address.to_owned(),
                 reason: format!(
-                    "it is replica {id} of the group now, but was not told: {reason}; repeat this"
+                    "it was added as replica {id}, but could not be notified: {reason}; repeat \
+                     the command"
                 ),
             }
         })?;
         Ok(ReplicaId(id))
     }
 
-    /// Makes learner `id` a voter, once it has caught up. Safe to repeat.
+    /// Promotes learner `id` to voter once it has caught up. The call is idempotent.
     pub(crate) async fn promote(
         &self,
         id: ReplicaId,
@@ -103,8 +106,8 @@ impl Membership {
         self.change(&stored, change, deadline).await
     }
 
-    /// Removes replica `id`, voter or learner. A leader that is to go hands over first and answers
-    /// [`MembershipError::NotLeader`]: the new leader removes it.
+    /// Removes the voter or learner `id`. If `id` is the leader, it transfers leadership and
+    /// returns [`MembershipError::NotLeader`], so that the caller retries on the new leader.
     pub(crate) async fn remove(
         &self,
         id: ReplicaId,
@@ -132,7 +135,7 @@ impl Membership {
         self.change(&stored, change, deadline).await
     }
 
-    /// Hands leadership to `to`, or to the voter that is most up to date: the new leader.
+    /// Transfers leadership to `to`, or to the most up-to-date voter, and returns the new leader.
     pub(crate) async fn transfer_leader(
         &self,
         to: Option<ReplicaId>,
@@ -158,12 +161,13 @@ impl Membership {
         &self,
         deadline: Instant,
     ) -> Result<tokio::sync::MutexGuard<'_, ()>, MembershipError> {
-        let turn = self.one_at_a_time.lock();
+        let turn = self.change_lock.lock();
         let turn = self.context.clock.timeout_at(deadline, turn).await;
         turn.map_err(|_| MembershipError::InProgress)
     }
 
-    /// Who answers at `address`, as the membership would name it, and its id if the group has it already.
+    /// Probes the replica at `address`. Returns its ID if it is already a member, and its
+    /// membership entry.
     async fn candidate(
         &self,
         running: &Running,
@@ -177,11 +181,12 @@ impl Membership {
         };
         if self.context.config.tls.is_none() && !is_loopback(address) {
             return Err(refused(
-                "this group talks in clear text, which stays on loopback; set TLS files on every replica first"
+                "this group does not use TLS, so it accepts only loopback addresses; set TLS \
+                 files on every replica first"
                     .to_owned(),
             ));
         }
-        let hello = say_hello(&self.context, address).await.map_err(|reason| {
+        let hello = send_hello(&self.context, address).await.map_err(|reason| {
             MembershipError::Unreachable {
                 name: name.to_owned(),
                 address: address.to_owned(),
@@ -189,7 +194,7 @@ impl Membership {
             }
         })?;
         if hello.name != name {
-            return Err(refused(format!("the replica there calls itself {:?}", hello.name)));
+            return Err(refused(format!("the replica at that address is named {:?}", hello.name)));
         }
         let identity = hello.identity.unwrap_or_default();
         let stored = stored(running);
@@ -209,14 +214,16 @@ impl Membership {
         }
         if hello.formed {
             return Err(refused(format!(
-                "it belongs to cluster {} already; empty its data directory if it is to leave that one",
+                "it already belongs to cluster {}; empty its data directory to move it to this \
+                 group",
                 identity.cluster_id
             )));
         }
         for (id, other) in stored.nodes() {
             if other.name == name || other.address == address {
                 return Err(refused(format!(
-                    "replica {id} of the group has that name or address with another store; if its data is lost, remove it first: navarch replica remove {id}"
+                    "replica {id} already has that name or address, with a different store; if \
+                     its data is lost, remove it first: navarch replica remove {id}"
                 )));
             }
         }
@@ -229,7 +236,8 @@ impl Membership {
         id: ReplicaId,
         deadline: Instant,
     ) -> Result<(), MembershipError> {
-        // It must have the entry that named it: one that answers nothing yet is close behind a short log, too.
+        // The learner must have the entry that added it. In a short log, even an unresponsive
+        // learner has a small lag.
         let named_at = index_of(&stored(running));
         let mut lag = u64::MAX;
         let caught_up = async {
@@ -241,7 +249,7 @@ impl Membership {
                     }
                 }
                 self.leading()?;
-                self.context.clock.sleep(LOOK_AGAIN).await;
+                self.context.clock.sleep(PROGRESS_POLL_INTERVAL).await;
             }
         };
         match self.context.clock.timeout_at(deadline, caught_up).await {
@@ -250,8 +258,8 @@ impl Membership {
         }
     }
 
-    /// Carries out `change` if the membership is still `stored`. It goes on when the caller gives up: a change of
-    /// voters has two steps, and must not stop after the first.
+    /// Applies `change` if the membership still equals `stored`. The change continues if the caller
+    /// cancels, because a voter change has two steps and must not stop after the first.
     async fn change(
         &self,
         stored: &StoredMembership,
@@ -266,12 +274,12 @@ impl Membership {
                 return;
             };
             let unchanged = Precondition::LastMembershipLogId { last_membership_log_id };
-            // A removed voter leaves altogether; it does not stay as a learner.
+            // A removed voter leaves the group instead of becoming a learner.
             let keep_removed = false;
             let result = running.raft.change_membership_if(change, keep_removed, [unchanged]);
             tokio::select! {
                 () = context.stop.cancelled() => {}
-                // Nobody may wait for the answer any more.
+                // The caller may have stopped waiting for the result.
                 result = result => drop(done.send(outcome(result))),
             }
         });
@@ -279,12 +287,12 @@ impl Membership {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(MembershipError::Stopping),
             Err(_) => Err(MembershipError::Unknown {
-                reason: "it was not agreed on within the deadline".to_owned(),
+                reason: "it was not committed before the deadline".to_owned(),
             }),
         }
     }
 
-    /// Finishes a change of voters that its leader did not live to finish.
+    /// Completes voter changes that a former leader left in a joint configuration.
     pub(crate) async fn settle_changes(self: Arc<Self>) {
         let context = Arc::clone(&self.context);
         loop {
@@ -295,28 +303,28 @@ impl Membership {
             let Ok(running) = self.leading() else {
                 continue;
             };
-            let agreed =
+            let committed =
                 running.raft.server_metrics().borrow_watched().committed_membership_config.clone();
-            let Ok(_turn) = self.one_at_a_time.try_lock() else {
+            let Ok(_turn) = self.change_lock.try_lock() else {
                 continue;
             };
-            if agreed.get_joint_config().len() > 1 {
+            if committed.get_joint_config().len() > 1 {
                 let nothing_more = ChangeMembers::AddVoterIds(BTreeSet::new());
                 let deadline = context.clock.now() + SETTLE_AFTER;
-                let settled = self.change(&agreed, nothing_more, deadline).await;
-                tracing::info!(?settled, "finish a change of voters");
+                let settled = self.change(&committed, nothing_more, deadline).await;
+                tracing::info!(?settled, "resumed an interrupted voter change");
             }
         }
     }
 }
 
-/// The newest membership, agreed on or not.
+/// Returns the latest membership, which may be uncommitted.
 fn stored(running: &Running) -> Arc<StoredMembership> {
     let metrics = running.raft.server_metrics();
     metrics.borrow_watched().membership_config.clone()
 }
 
-/// How far a replica is, as the leader knows it.
+/// A replica's replication progress, as tracked by the leader.
 struct Progress {
     matched: Option<u64>,
     lag: u64,

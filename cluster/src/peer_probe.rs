@@ -10,29 +10,29 @@ use crate::{
     transport::{Channels, Lane},
 };
 
-/// Who answers at a peer address.
+/// The result of probing a peer address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerProbe {
-    /// The address that was asked.
+    /// The probed address.
     pub address: String,
-    /// Who answered there, or why nobody did.
+    /// The replica that responded, or the reason why the probe failed.
     pub answer: Result<Answering, String>,
 }
 
-/// A replica that answers.
+/// A replica that responded to a probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answering {
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// The group that it belongs to; none: it waits for one.
+    /// The replica's group, or `None` if it has not joined one.
     pub group_id: Option<String>,
 }
 
-/// Asks at each of `addresses`, `HOST:PORT`, which replica is there, without being one.
+/// Identifies the replica at each of `addresses` (`HOST:PORT`). The caller need not be a replica.
 ///
 /// # Errors
 ///
-/// If the certificate files cannot be used.
+/// Returns an error if the certificate files cannot be loaded.
 pub async fn probe_peers(
     addresses: &[String],
     tls: Option<&TlsFiles>,
@@ -41,7 +41,7 @@ pub async fn probe_peers(
 ) -> Result<Vec<PeerProbe>, TlsError> {
     let tls = tls.map(PeerTls::load).transpose()?.map(Arc::new);
     let channels = Channels::new(SystemNetwork::shared(), tls);
-    let asked = addresses.iter().map(|address| async {
+    let probes = addresses.iter().map(|address| async {
         let hello = async {
             let mut client = channels.client(address, Lane::Control)?;
             client.hello(peer::HelloRequest::default()).await
@@ -49,11 +49,11 @@ pub async fn probe_peers(
         let answer = match clock.timeout(limit, hello).await {
             Ok(Ok(answer)) => Ok(answering(answer.into_inner())),
             Ok(Err(status)) => Err(crate::tls::describe(&status)),
-            Err(_) => Err(format!("no answer within {limit:?}")),
+            Err(_) => Err(format!("no response within {limit:?}")),
         };
         PeerProbe { address: address.clone(), answer }
     });
-    Ok(join_all(asked).await)
+    Ok(join_all(probes).await)
 }
 
 fn answering(hello: peer::HelloResponse) -> Answering {

@@ -16,45 +16,48 @@ use crate::{
     types::{Payload, TypeConfig},
 };
 
-/// Raft takes a batch at once unless its own queue is full; a wait beyond this means that it is stuck.
+/// The timeout for submitting a batch. Raft accepts a batch immediately unless its queue is full,
+/// so a longer wait means that Raft is stuck.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A proposal that every replica applies, and what apply answered here.
+/// The result of a proposal that was committed and applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// Its log index.
+    /// The proposal's log index.
     pub index: u64,
-    /// The state machine's answer.
+    /// The state machine's response.
     pub answer: Bytes,
 }
 
-/// How long a batch waits to become as large as the last one.
-const COMPANY: Duration = Duration::from_millis(1);
+/// How long a batch waits to reach the size of the previous batch.
+const BATCH_WAIT: Duration = Duration::from_millis(1);
 
 type Answer = Result<Applied, ProposeError>;
 
-/// Gathers proposals into batches: Raft is woken once a batch, and each batch is one append on the disks of a
-/// quorum. While one is under way the next gathers, and leaves when that has ended, so that batches grow with the
-/// load; where one takes longer than `proposal_linger`, several are under way at once. While none is, a proposal
-/// waits for as many as came with the last batch, but no longer than `COMPANY`: clients that were answered together
-/// ask again together. One that comes alone leaves at once.
+/// Batches proposals, so that each batch costs one Raft wakeup and one append on a quorum's disks.
+///
+/// While a batch is in flight, the next one collects proposals until the first finishes, so batches
+/// grow with the load. If a batch takes longer than `proposal_linger`, several run concurrently.
+/// With no batch in flight, a new batch waits up to `BATCH_WAIT` to reach the size of the previous
+/// one, because clients that got their responses together send their next requests together. After
+/// a batch of one, a proposal is submitted immediately.
 pub(crate) struct Proposer {
     context: Arc<Context>,
     queue: mpsc::Sender<Proposal>,
-    under_way: watch::Sender<usize>,
+    in_flight: watch::Sender<usize>,
 }
 
-/// One proposal under way, for as long as it lives.
-struct Counted<'a>(&'a watch::Sender<usize>);
+/// Counts one proposal as in flight until the guard is dropped.
+struct InFlightGuard<'a>(&'a watch::Sender<usize>);
 
-impl<'a> Counted<'a> {
-    fn new(under_way: &'a watch::Sender<usize>) -> Self {
-        under_way.send_modify(|count| *count += 1);
-        Self(under_way)
+impl<'a> InFlightGuard<'a> {
+    fn new(in_flight: &'a watch::Sender<usize>) -> Self {
+        in_flight.send_modify(|count| *count += 1);
+        Self(in_flight)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for InFlightGuard<'_> {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
     }
@@ -66,15 +69,15 @@ struct Proposal {
 }
 
 impl Proposer {
-    /// A proposer whose task ends with the replica.
+    /// Starts a proposer whose task runs until the replica stops.
     pub(crate) fn start(context: Arc<Context>) -> Self {
         let (queue, proposals) = mpsc::channel(context.config.limits.queued_proposals);
-        let task = gather(Arc::clone(&context), proposals);
+        let task = run_batcher(Arc::clone(&context), proposals);
         context.raft_tasks.spawn("proposer", task);
-        Self { context, queue, under_way: watch::Sender::new(0) }
+        Self { context, queue, in_flight: watch::Sender::new(0) }
     }
 
-    /// Proposes `payload` and waits for its answer until `deadline`.
+    /// Proposes `payload` and waits for the result until `deadline`.
     pub(crate) async fn propose(&self, payload: Bytes, deadline: Instant) -> Answer {
         let Limits { proposal_bytes, queued_proposals, .. } = self.context.config.limits;
         if self.context.stop.is_cancelled() {
@@ -83,8 +86,9 @@ impl Proposer {
         if payload.len() > proposal_bytes {
             return Err(ProposeError::TooLarge { bytes: payload.len(), limit: proposal_bytes });
         }
-        // Counted before the look at the hand-over, which looks at the count after it has begun.
-        let _counted = Counted::new(&self.under_way);
+        // A leadership transfer sets its flag and then reads the count, so this must count first
+        // and check the flag second.
+        let _counted = InFlightGuard::new(&self.in_flight);
         let leadership = *self.context.leadership.borrow();
         if !leadership.local || *self.context.handing_over.borrow() {
             return Err(ProposeError::NotLeader {
@@ -102,68 +106,68 @@ impl Proposer {
         match self.context.clock.timeout_at(deadline, answered).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(unknown("this replica stopped")),
-            Err(_) => Err(unknown("it was not agreed on within the deadline")),
+            Err(_) => Err(unknown("it was not committed before the deadline")),
         }
     }
 
-    /// Waits until no proposal is under way.
+    /// Waits until no proposal is in flight.
     pub(crate) async fn drained(&self) {
-        // The sender lives as long as this.
-        let _ = self.under_way.subscribe().wait_for(|&count| count == 0).await;
+        // The wait cannot fail, because `self` owns the sender.
+        let _ = self.in_flight.subscribe().wait_for(|&count| count == 0).await;
     }
 }
 
-async fn gather(context: Arc<Context>, mut proposals: mpsc::Receiver<Proposal>) {
-    let places = Arc::new(Semaphore::new(context.config.limits.proposal_batches));
+async fn run_batcher(context: Arc<Context>, mut proposals: mpsc::Receiver<Proposal>) {
+    let slots = Arc::new(Semaphore::new(context.config.limits.proposal_batches));
     let mut last = 1;
     loop {
-        let next = next_batch(&context, &mut proposals, &places, last);
-        let Some(Some((batch, place))) = context.stop.run_until_cancelled(next).await else {
+        let next = next_batch(&context, &mut proposals, &slots, last);
+        let Some(Some((batch, slot))) = context.stop.run_until_cancelled(next).await else {
             return;
         };
         last = batch.len();
-        submit(&context, batch, place).await;
+        submit(&context, batch, slot).await;
     }
 }
 
-/// The next batch and its place among those under way; none once nobody can propose any more. `last` is the size
-/// of the batch before.
+/// Returns the next batch and its in-flight permit, or `None` once the queue is closed. `last` is
+/// the size of the previous batch.
 async fn next_batch(
     context: &Context,
     proposals: &mut mpsc::Receiver<Proposal>,
-    places: &Arc<Semaphore>,
+    slots: &Arc<Semaphore>,
     last: usize,
 ) -> Option<(Vec<Proposal>, OwnedSemaphorePermit)> {
     let limits = &context.config.limits;
     let all = u32::try_from(limits.proposal_batches).unwrap_or(u32::MAX);
     loop {
         let mut batch = vec![proposals.recv().await?];
-        if places.available_permits() < limits.proposal_batches {
-            // Either way it is this batch's turn.
-            let _ = context.clock.timeout(limits.proposal_linger, places.acquire_many(all)).await;
+        if slots.available_permits() < limits.proposal_batches {
+            // The batch proceeds whether the earlier batches finished or the wait timed out.
+            let _ = context.clock.timeout(limits.proposal_linger, slots.acquire_many(all)).await;
         } else if last > 1 {
-            let until = context.clock.now() + COMPANY;
+            let until = context.clock.now() + BATCH_WAIT;
             while batch.len() < last
                 && let Ok(Some(proposal)) = context.clock.timeout_at(until, proposals.recv()).await
             {
                 batch.push(proposal);
             }
         }
-        let place = Arc::clone(places).acquire_owned().await.ok()?;
+        let slot = Arc::clone(slots).acquire_owned().await.ok()?;
         while batch.len() < limits.proposal_batch
             && let Ok(proposal) = proposals.try_recv()
         {
             batch.push(proposal);
         }
-        // Whoever stopped waiting before the proposal left takes it back.
+        // Proposals whose callers have stopped waiting are not submitted.
         batch.retain(|proposal| !proposal.answer.is_closed());
         if !batch.is_empty() {
-            return Some((batch, place));
+            return Some((batch, slot));
         }
     }
 }
 
-/// Hands one batch to Raft in order, and leaves a task that waits for its answers.
+/// Submits a batch to Raft in order and spawns a task that delivers the results.
 async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemaphorePermit) {
     let Some(running) = context.running() else {
         return;
@@ -171,7 +175,7 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
     let (payloads, answers): (Vec<_>, Vec<_>) =
         batch.into_iter().map(|proposal| (proposal.payload, proposal.answer)).unzip();
     let mut leadership = context.leadership.subscribe();
-    // What waited here while the leader was cut off is not proposed: whoever asked may ask another replica.
+    // A leader that lost its quorum rejects queued proposals, so that callers can retry elsewhere.
     if leadership.borrow().cut_off {
         return answer_all(answers, &ProposeError::NotLeader { leader: None });
     }
@@ -179,7 +183,7 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
     let mut results = match context.clock.timeout(SUBMIT_TIMEOUT, written).await {
         Ok(Ok(results)) => results.ready_chunks(answers.len()),
         Ok(Err(fatal)) => return answer_all(answers, &unknown(fatal.to_string())),
-        Err(_) => return answer_all(answers, &unknown("Raft did not take it in time")),
+        Err(_) => return answer_all(answers, &unknown("Raft did not accept it in time")),
     };
     context.raft_tasks.spawn("proposal batch", async move {
         let mut answers = answers.into_iter();
@@ -195,21 +199,21 @@ async fn submit(context: &Arc<Context>, batch: Vec<Proposal>, permit: OwnedSemap
                 Responder::send_all(answers.by_ref().take(ready.len()).zip(ready));
             }
         };
-        // Raft would not answer before it hears from a quorum again, which may take for ever.
+        // Raft responds only after it reaches a quorum again, which may never happen.
         let why = tokio::select! {
             biased;
             () = answering => "Raft stopped",
-            () = cut_off(&mut leadership) => "no quorum has answered this leader for longer than its lease",
+            () = cut_off(&mut leadership) => "the leader lost contact with a quorum for longer than its lease",
         };
         answer_all(answers, &unknown(why));
         drop(permit);
     });
 }
 
-/// Waits until this replica is cut off.
+/// Waits until this replica is a leader whose lease has expired.
 async fn cut_off(leadership: &mut watch::Receiver<Leadership>) {
     if leadership.wait_for(|seen| seen.cut_off).await.is_err() {
-        // The replica ends, which Raft tells.
+        // The replica is stopping, and Raft reports that to the pending proposals.
         std::future::pending::<()>().await;
     }
 }
@@ -224,9 +228,9 @@ fn refusal(error: &ClientWriteError<TypeConfig>) -> ProposeError {
             ProposeError::NotLeader { leader: forward.leader_id.map(ReplicaId) }
         }
         ClientWriteError::LogEntryDiscarded(_) => {
-            unknown("another leader took over before it was agreed on")
+            unknown("another leader took over before it was committed")
         }
-        // Only changes of the membership are refused so, and those do not pass here.
+        // These errors apply only to membership changes, which do not use the proposer.
         ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_) => {
             unknown(error.to_string())
         }

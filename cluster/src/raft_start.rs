@@ -20,27 +20,28 @@ use crate::{
     transport::{JoinDecision, NetworkFactory},
 };
 
-/// Entries in one append to a follower; the log's reader also bounds its bytes.
+/// The maximum number of entries per append request. The log reader also limits the size in bytes.
 const ENTRIES_PER_APPEND: u64 = 1_024;
-/// Purged at once, so that no purge holds up the appends behind it for long.
+/// The number of entries purged per batch. It is small so that a purge does not delay appends.
 const PURGE_BATCH: u64 = 256;
-/// Replicas build their snapshots at different times: each id class waits this much longer.
+/// The number of distinct snapshot intervals. The replica ID selects one, so that replicas take
+/// their snapshots at different times.
 const SNAPSHOT_STAGGER_CLASSES: u64 = 5;
 
-/// Takes a replica from an open store into its group.
-pub(crate) struct Admission {
+/// Joins or forms the group and starts Raft, once the replica's storage is open.
+pub(crate) struct GroupStart {
     pub(crate) context: Arc<Context>,
     pub(crate) storage: Storage,
     pub(crate) plans: PlanFile,
-    /// Until Raft takes it.
+    /// Holds the state machine until Raft starts and takes ownership of it.
     pub(crate) state_machine: Mutex<Option<Box<dyn StateMachine>>>,
     pub(crate) fatal: FatalHook,
     pub(crate) membership: Arc<Membership>,
 }
 
-impl Admission {
-    /// Returns once this replica's Raft runs, or, for one that belongs to no group and need not form one, at
-    /// once: a task goes on to look for its group.
+impl GroupStart {
+    /// Returns once Raft is running. If the replica has no group and `bootstrap` is not set,
+    /// returns immediately and searches for the group in a background task.
     pub(crate) async fn run(
         self,
         mut invitations: mpsc::Receiver<JoinDecision>,
@@ -93,7 +94,7 @@ impl Admission {
                 self.claim(&identity)?;
                 let raft = self.start_raft(&identity).await?;
                 self.set_running(identity, raft);
-                // The one that invited asks again if it did not hear.
+                // The inviting replica retries if it misses this response.
                 let _ = answer.send(Ok(()));
                 Ok(())
             }
@@ -101,7 +102,7 @@ impl Admission {
         }
     }
 
-    /// Goes on as the replica that the store belongs to.
+    /// Restarts Raft with the identity recorded in the data directory.
     async fn resume(&self, identity: GroupIdentity) -> Result<(), StartError> {
         let raft = self.start_raft(&identity).await?;
         self.check_name(&raft, &identity).await?;
@@ -119,7 +120,8 @@ impl Admission {
         Ok(())
     }
 
-    /// A directory that was moved to another replica would make one replica speak for two.
+    /// Rejects a data directory that belongs to a replica with a different name, because two
+    /// replicas would then share one identity.
     async fn check_name(&self, raft: &Group, identity: &GroupIdentity) -> Result<(), StartError> {
         let id = identity.replica_id;
         let named = raft.with_raft_state(move |state| {
@@ -129,12 +131,13 @@ impl Admission {
         let config = &self.context.config;
         match named.await.map_err(raft_error)? {
             Some(name) if name != config.name => {
-                // What it has begun ends with it; the error says more than a failed end could.
+                // A shutdown error is ignored, because the name mismatch is the more useful error.
                 let _ = raft.shutdown().await;
                 Err(StartError::WrongData {
                     path: config.data_dir.clone(),
                     reason: format!(
-                        "it belongs to replica {name:?}, this is {:?}; give each replica its own directory",
+                        "it belongs to replica {name:?}, but this replica is {:?}; give each \
+                         replica its own directory",
                         config.name
                     ),
                 })
@@ -148,8 +151,8 @@ impl Admission {
         Ok(claimed?)
     }
 
-    /// Tells the others, and gives the empty log its first membership. A replica that is killed in between
-    /// comes back here by its plan.
+    /// Invites the other replicas and writes the initial membership to the empty log. A replica
+    /// that is killed between the two steps resumes from its plan.
     async fn initialize(&self, raft: &Group, plan: &Plan) -> Result<(), StartError> {
         formation::invite_all(&self.context, plan).await;
         raft.initialize(plan.members.clone()).await.map_err(raft_error)?;
@@ -192,7 +195,7 @@ impl Admission {
             replica = %context.config.name,
             id = identity.replica_id,
             cluster = %identity.cluster_id,
-            "belongs to a group"
+            "running as a member of the group"
         );
         context.set_running(Running { identity, raft });
         let tasks = &context.raft_tasks;
@@ -202,7 +205,7 @@ impl Admission {
         tasks.spawn("membership", Arc::clone(&self.membership).settle_changes());
     }
 
-    /// A replica that belongs to a group declines every other one, and confirms its own.
+    /// Accepts repeated invitations to this replica's group and declines all others.
     fn answer_invitations(self, mut invitations: mpsc::Receiver<JoinDecision>) {
         let context = Arc::clone(&self.context);
         context.raft_tasks.spawn("invitations", async move {
@@ -240,11 +243,12 @@ fn raft_config(config: &ReplicaConfig, identity: &GroupIdentity) -> Config {
         purge_batch_size: PURGE_BATCH,
         replication_lag_threshold: every,
         enable_pre_vote: Some(true),
-        // A leader that comes back with a log it may not have applied must be elected again.
+        // A restarted leader may not have applied its whole log, so it must win a new election.
         enable_leader_restore: Some(false),
-        // A leader that sends but hears nothing goes silent in turns, so that the others can replace it.
+        // A leader that can send but not receive pauses periodically, so that the followers can
+        // elect a replacement.
         quorum_loss_probe_interval: Some(millis(timings.election_max * 2)),
-        // A replica that comes back should wait little; one that stays away should cost little.
+        // The backoff starts short to reconnect quickly, and grows to keep a dead peer cheap.
         backoff: "20ms 40ms 80ms ...500ms".to_owned(),
         ..Config::default()
     }

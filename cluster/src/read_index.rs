@@ -10,25 +10,26 @@ use crate::{
     context::Context, replica_error::ReadError, responder::Responder, transport::Lane, types::LogId,
 };
 
-/// Rounds under way at once: a read that comes during one need not wait for its end.
+/// The maximum number of concurrent confirmation rounds. A new read need not wait for a running
+/// round.
 const ROUNDS: usize = 4;
-/// Reads that share one round.
+/// The maximum number of reads that share one confirmation round.
 const READS_PER_ROUND: usize = 4_096;
-/// Between two tries while no leader confirms.
+/// The retry interval while no leader confirms the read.
 const RETRY: Duration = Duration::from_millis(25);
 
-/// A read that waits for its round; answered with the index, or with what went wrong.
+/// A queued read, which receives the read index or an error message.
 type Read = Responder<Result<u64, String>>;
 
-/// Confirms with a quorum that nothing newer was agreed on elsewhere. All reads that have come when a round
-/// starts share it, on a follower and again on the leader.
+/// Implements linearizable reads by confirming the commit index with a quorum. All reads that are
+/// queued when a round starts share that round, on a follower and again on the leader.
 pub(crate) struct ReadIndexer {
     context: Arc<Context>,
     queue: mpsc::Sender<Read>,
 }
 
 impl ReadIndexer {
-    /// A read indexer whose task ends with the replica.
+    /// Starts a read indexer whose task runs until the replica stops.
     pub(crate) fn start(context: Arc<Context>) -> Self {
         let (queue, reads) = mpsc::channel(context.config.limits.queued_reads);
         let task = run_rounds(Arc::clone(&context), reads);
@@ -36,11 +37,12 @@ impl ReadIndexer {
         Self { context, queue }
     }
 
-    /// Returns once this replica has applied all that was agreed on when the call came: the index. Where no leader confirms
-    /// it, it does not wait as long as the caller would, and not at all where this replica led and is cut off.
+    /// Waits until this replica has applied every entry committed before the call, and returns the
+    /// read index. Without a leader, the call fails after the leader wait limit, even if `deadline`
+    /// is later. A leader that lost its quorum fails without retrying.
     pub(crate) async fn read(&self, deadline: Instant) -> Result<u64, ReadError> {
         let Context { clock, .. } = &*self.context;
-        let limit = deadline.min(clock.now() + self.context.patience());
+        let limit = deadline.min(clock.now() + self.context.leader_wait_limit());
         loop {
             let reason = match self.confirm(limit).await? {
                 Ok(index) => return self.wait_applied(index, deadline).await,
@@ -54,7 +56,8 @@ impl ReadIndexer {
         }
     }
 
-    /// The index that a read must have applied, by the next round, or why that round gave none.
+    /// Returns the read index from the next confirmation round, or the reason why that round
+    /// failed.
     pub(crate) async fn confirm(
         &self,
         deadline: Instant,
@@ -72,9 +75,7 @@ impl ReadIndexer {
         match self.context.clock.timeout_at(deadline, answered).await {
             Ok(Ok(result)) => Ok(result),
             Ok(Err(_)) => Err(ReadError::Stopping),
-            Err(_) => Err(ReadError::NoLeader {
-                reason: "it was not confirmed within the deadline".to_owned(),
-            }),
+            Err(_) => Err(ReadError::NoLeader { reason: "the deadline expired".to_owned() }),
         }
     }
 
@@ -91,7 +92,7 @@ impl ReadIndexer {
         }
     }
 
-    /// Waits a moment, less if another leader appears.
+    /// Waits for the retry interval or a leadership change, whichever is first.
     async fn wait_for_change(&self) {
         let mut leadership = self.context.leadership.subscribe();
         leadership.mark_unchanged();
@@ -122,17 +123,17 @@ async fn run_rounds(context: Arc<Context>, mut reads: mpsc::Receiver<Read>) {
     }
 }
 
-/// One round for all of `batch`, which came before it.
+/// Runs one confirmation round for all reads in `batch`, which arrived before the round started.
 async fn round(context: Arc<Context>, batch: Vec<Read>) {
     let limit = context.config.timings.peer_call;
-    let confirmed = match context.clock.timeout(limit, ask(&context)).await {
+    let confirmed = match context.clock.timeout(limit, request_read_index(&context)).await {
         Ok(confirmed) => confirmed,
-        Err(_) => Err("the leader did not answer in time".to_owned()),
+        Err(_) => Err("the leader did not respond in time".to_owned()),
     };
     Responder::send_all(batch.into_iter().map(|read| (read, confirmed.clone())));
 }
 
-async fn ask(context: &Context) -> Result<u64, String> {
+async fn request_read_index(context: &Context) -> Result<u64, String> {
     let running = context.running().ok_or("this replica belongs to no group yet")?;
     let leadership = *context.leadership.borrow();
     if leadership.local {
@@ -155,8 +156,8 @@ async fn ask(context: &Context) -> Result<u64, String> {
     match reply.into_inner().result {
         Some(read_index_reply::Result::Index(index)) => Ok(index),
         Some(read_index_reply::Result::NotLeader(_)) => {
-            Err(format!("replica {leader} does not lead any more"))
+            Err(format!("replica {leader} is no longer the leader"))
         }
-        None => Err(format!("leader {leader} answered nothing")),
+        None => Err(format!("leader {leader} sent an empty response")),
     }
 }

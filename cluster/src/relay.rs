@@ -1,11 +1,11 @@
-//! Calls that only the leader can answer, carried one hop from a follower to the leader.
+//! Forwards leader-only calls from a follower to the leader, over a single hop.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `handler` | the contract with whoever answers the calls |
-//! | `client` | the follower's side: one stream to the leader, calls gathered into batches |
-//! | `server` | the leader's side: calls carried out at once each, answers gathered into batches |
-//! | `batch` | how much goes into one message |
+//! | `handler` | the trait that handles relayed calls |
+//! | `client` | the follower side: one stream to the leader, with batched calls |
+//! | `server` | the leader side: concurrent handling, with batched responses |
+//! | `batch` | message size limits |
 
 mod batch;
 mod client;

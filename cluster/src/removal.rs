@@ -6,14 +6,15 @@ use crate::{
     context::{Context, Running, StopReason, index_of},
     membership::FIRST_ADDED_ID,
     replica_id::ReplicaId,
-    transport::say_hello,
+    transport::send_hello,
     types::StoredMembership,
 };
 
-/// Stops this replica once the group no longer names it.
+/// Stops this replica once it has been removed from the group.
 ///
-/// A group stops talking to a replica when it removes it, often before that replica has the entry that says so.
-/// So a replica that hears no leader asks the others, and believes one that knows a newer agreed membership.
+/// The leader often stops replicating to a removed replica before sending it the removal entry. A
+/// replica without leader contact therefore queries its peers, and trusts any peer that has a newer
+/// committed membership.
 pub(crate) async fn watch_removal(context: Arc<Context>) {
     let Some(running) = context.running() else {
         return;
@@ -41,16 +42,17 @@ pub(crate) async fn watch_removal(context: Arc<Context>) {
 fn removed_by_own_log(running: &Running) -> bool {
     let metrics = running.raft.server_metrics();
     let metrics = metrics.borrow_watched();
-    let agreed = &metrics.committed_membership_config;
+    let committed = &metrics.committed_membership_config;
     let newest = &metrics.membership_config;
-    agreed == newest
-        && tells_of(agreed, running.identity.replica_id)
-        && agreed.get_node(&running.identity.replica_id).is_none()
+    committed == newest
+        && covers_replica(committed, running.identity.replica_id)
+        && committed.get_node(&running.identity.replica_id).is_none()
 }
 
-/// Whether `membership` came after replica `id` was admitted. One that was added bears the index of the membership that it was
-/// added to, so an older one, as a snapshot may hold, does not name it and says nothing of it.
-fn tells_of(membership: &StoredMembership, id: u64) -> bool {
+/// Returns whether `membership` is recent enough to show if replica `id` was removed. An added
+/// replica's ID encodes the index of the membership it was added to. Older memberships, such as one
+/// in a snapshot, omit the replica without implying removal.
+fn covers_replica(membership: &StoredMembership, id: u64) -> bool {
     let added_to = id.checked_sub(FIRST_ADDED_ID);
     membership.log_id().is_some_and(|log_id| added_to.is_none_or(|before| log_id.index > before))
 }
@@ -59,13 +61,13 @@ async fn removed_by_others(context: &Context, running: &Running) -> bool {
     let Some(known) = context.membership() else {
         return false;
     };
-    // Before its first entry a replica cannot tell an older membership from a newer one.
+    // Until its log lists this replica, it cannot distinguish older from newer memberships.
     if known.get_node(&running.identity.replica_id).is_none() {
         return false;
     }
     let known_index = index_of(&known);
     for info in context.others().into_values() {
-        if let Ok(hello) = say_hello(context, &info.address).await {
+        if let Ok(hello) = send_hello(context, &info.address).await {
             let cluster_id = hello.identity.unwrap_or_default().cluster_id;
             if hello.formed
                 && cluster_id == running.identity.cluster_id
@@ -86,10 +88,9 @@ mod tests {
     use super::*;
     use crate::types::{LeaderId, LogId, Membership};
 
-    /// Without it a replica that was added again would stop at the first snapshot from before its admission, or one that was
-    /// removed would never stop.
+    /// A snapshot from before a replica was added must not look like its removal.
     #[test]
-    fn a_membership_tells_of_replicas_that_were_there_before() {
+    fn membership_covers_only_replicas_added_before_it() {
         let at = |index: Option<u64>| {
             let log_id = index.map(|index| LogId::new(LeaderId::new(1, 1), index));
             StoredMembership::new(log_id, Membership::default())
@@ -101,8 +102,12 @@ mod tests {
             (Some(41), FIRST_ADDED_ID + 40, true),
             (None, 1, false),
         ];
-        for (index, id, tells) in table {
-            assert_eq!(tells_of(&at(index), id), tells, "membership {index:?}, replica {id}");
+        for (index, id, expected) in table {
+            assert_eq!(
+                covers_replica(&at(index), id),
+                expected,
+                "membership {index:?}, replica {id}"
+            );
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     export::Exporter,
     leader_watch::quorum_acknowledged_within,
     leadership::Leadership,
-    levels::{LevelHold, ReplicaBuild, ask_builds, hold_level},
+    levels::{LevelHold, ReplicaBuild, hold_level, query_builds},
     membership::Membership,
     proposer::{Applied, Proposer},
     read_index::ReadIndexer,
@@ -29,7 +29,8 @@ use crate::{
     wall_clock::majority_wall_clock,
 };
 
-/// One replica of a group; clones share it. Dropping the last one does not stop it: [`Replica::shutdown`] does.
+/// A shared handle to one replica. Dropping the last clone does not stop the replica; call
+/// [`Replica::shutdown`].
 #[derive(Clone)]
 pub struct Replica {
     inner: Arc<Inner>,
@@ -46,9 +47,9 @@ struct Inner {
 }
 
 impl Replica {
-    /// Opens the data directory, listens for peers, and joins or forms a group. Returns once peers can reach
-    /// this replica; it may not belong to a group yet, in which case it goes on to look for one. With
-    /// `bootstrap` it returns once the group is formed.
+    /// Opens the data directory, listens for peers, and joins or forms a group. Returns once peers
+    /// can reach this replica, which may still be searching for its group in the background. With
+    /// `bootstrap`, returns once the group is formed.
     pub async fn start(config: ReplicaConfig, parts: ReplicaParts) -> Result<Self, StartError> {
         let (context, services, started) = start::start(config, parts).await?;
         Ok(Self {
@@ -64,162 +65,187 @@ impl Replica {
         })
     }
 
-    /// Has the group agree on `payload`, on the leader only: its log index, and what apply answered here.
+    /// Replicates and applies `payload`, and returns its log index and the state machine's
+    /// response. Only the leader accepts proposals.
     pub async fn propose(
         &self,
         payload: Bytes,
         deadline: Instant,
     ) -> Result<Applied, ProposeError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.proposer.propose(payload, deadline).await
     }
 
-    /// Returns once this replica, whichever it is, has applied all that was agreed on when the call came: the
-    /// index up to which. Many calls share one round to a quorum.
+    /// Waits until this replica has applied every entry committed before the call, and returns the
+    /// read index. This works on any replica, and concurrent calls share one quorum round trip.
     pub async fn read_index(&self, deadline: Instant) -> Result<u64, ReadError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.reads.read(deadline).await
     }
 
-    /// A snapshot of what this replica has applied, as the chunks of a file, for people: the replica keeps none
-    /// of it. One at a time.
+    /// Streams a snapshot of the applied state for backup, as the chunks of a file. The replica
+    /// keeps no copy. Only one export can run at a time.
     pub async fn export_snapshot(
         &self,
         deadline: Instant,
     ) -> Result<impl Stream<Item = io::Result<Bytes>> + Send + use<>, ExportError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.exporter.export(deadline).await
     }
 
-    /// Carries `body` to the leader's relay handler, one hop, and returns its answer.
+    /// Forwards `body` to the leader's relay handler and returns the response.
     pub async fn relay(&self, body: Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.relay.relay(body, deadline).await
     }
 
-    /// Who leads. It turns to "not local" also when no quorum answered within the lease.
+    /// Subscribes to leadership changes. `local` also becomes false when the leader's lease
+    /// expires.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.context.leadership.subscribe()
     }
 
-    /// Whether this replica leads and a quorum answered a message that it sent within `age`.
+    /// Returns whether this replica is the leader and a quorum acknowledged a message sent within
+    /// `age`.
     pub fn quorum_acknowledged_within(&self, age: Duration) -> bool {
         let running = self.inner.context.running();
         running.is_some_and(|running| quorum_acknowledged_within(running, age))
     }
 
-    /// The leader's lease: how long after its last quorum no other replica can lead.
+    /// Returns the leader's lease: how long after a quorum acknowledgment no other replica can
+    /// become leader.
     pub fn lease(&self) -> Duration {
         self.inner.context.lease()
     }
 
-    /// How long a replica may leave the leader without an answer before it counts as unreachable.
+    /// Returns how long a replica may fail to respond to the leader before it counts as
+    /// unreachable.
     pub fn contact_limit(&self) -> Duration {
         crate::status::contact_limit(&self.inner.context)
     }
 
-    /// For how long callers are held while nobody leads.
-    pub fn patience(&self) -> Duration {
-        self.inner.context.patience()
+    /// Returns how long callers wait for a leader to be elected before they get an error.
+    pub fn leader_wait_limit(&self) -> Duration {
+        self.inner.context.leader_wait_limit()
     }
 
-    /// Whether this replica has known no leader since its start, or for several elections. Its state may then be old.
+    /// The old name of [`Replica::leader_wait_limit`].
+    #[deprecated(since = "0.3.0", note = "renamed to `leader_wait_limit`")]
+    pub fn patience(&self) -> Duration {
+        self.leader_wait_limit()
+    }
+
+    /// The old name of [`Replica::set_vitals`].
+    #[deprecated(since = "0.3.0", note = "renamed to `set_vitals`")]
+    pub fn tell_vitals(&self, vitals: Vitals) {
+        self.set_vitals(vitals);
+    }
+
+    /// Returns whether this replica has had no leader since startup or for several election
+    /// timeouts. Its state may then be stale.
     pub fn is_cut_off(&self) -> bool {
         let context = &self.inner.context;
         let known = *context.leader_known.borrow();
-        known.is_none_or(|known| context.clock.now().since(known) > context.patience())
+        known.is_none_or(|known| context.clock.now().since(known) > context.leader_wait_limit())
     }
 
-    /// Asks every replica of the group, learners included, for its build; each has the time of one short call.
+    /// Queries the build of every replica, including learners. Each query has the peer call
+    /// timeout.
     pub async fn ask_builds(&self) -> Vec<ReplicaBuild> {
-        ask_builds(&self.inner.context).await
+        query_builds(&self.inner.context).await
     }
 
-    /// Takes what this replica tells the others of its machine.
-    pub fn tell_vitals(&self, vitals: Vitals) {
+    /// Sets the disk and certificate health that this replica reports to its peers.
+    pub fn set_vitals(&self, vitals: Vitals) {
         self.inner.context.vitals.set_own(vitals);
     }
 
-    /// Keeps the group at its level, or releases it; every replica is told. Returns the names of those that did not
-    /// answer: they learn of it when they do.
+    /// Sets or releases the hold on the group's feature level and notifies every replica. Returns
+    /// the names of unreachable replicas, which get the change when they reconnect.
     pub async fn hold_level(&self, hold: LevelHold) -> Result<Vec<String>, StoreError> {
         hold_level(&self.inner.context, hold).await
     }
 
-    /// Whether an operator keeps the group at its level, as far as this replica knows.
+    /// Returns this replica's view of whether an operator has pinned the group's feature level.
     pub fn level_hold(&self) -> LevelHold {
         self.inner.context.levels.hold().into()
     }
 
-    /// Reads the certificates for the peer port again if their files have changed, and shows them on new connections; whether they
-    /// have. After an error those before stay.
+    /// Reloads the peer certificates if their files changed, and returns whether they did. New
+    /// connections use the new certificates. On error, the previous certificates stay in use.
     pub fn reload_tls(&self) -> Result<bool, TlsError> {
         self.inner.context.channels.reload_tls()
     }
 
-    /// The group as this replica sees it.
+    /// Returns this replica's view of the group.
     pub fn status(&self) -> GroupStatus {
         status(&self.inner.context)
     }
 
-    /// Turns true once this replica belongs to a group.
+    /// Returns a receiver that becomes true once this replica belongs to a group.
     pub fn formed(&self) -> watch::Receiver<bool> {
         self.inner.context.formed()
     }
 
-    /// Why this replica has stopped by itself, once it has.
+    /// Returns a receiver that holds the stop reason once this replica has stopped.
     pub fn stopped(&self) -> watch::Receiver<Option<StopReason>> {
         self.inner.context.stopped.subscribe()
     }
 
-    /// The lower median of the wall clocks of a majority of the voters, milliseconds since the Unix epoch.
+    /// Returns the lower median of the wall clocks of a majority of voters, in milliseconds since
+    /// the Unix epoch.
     pub async fn majority_wall_clock(&self, deadline: Instant) -> Result<u64, ReadError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         majority_wall_clock(&self.inner.context, deadline).await
     }
 
-    /// Adds the replica that waits at `address` under `name` as a learner; leader only, safe to repeat.
+    /// Adds the waiting replica `name` at `address` as a learner. The call is idempotent and works
+    /// only on the leader.
     pub async fn add_learner(
         &self,
         name: &str,
         address: &str,
         deadline: Instant,
     ) -> Result<ReplicaId, MembershipError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.membership.add_learner(name, address, deadline).await
     }
 
-    /// Makes a learner a voter once it has caught up; leader only, safe to repeat.
+    /// Promotes a learner to voter once it has caught up. The call is idempotent and works only on
+    /// the leader.
     pub async fn promote(&self, id: ReplicaId, deadline: Instant) -> Result<(), MembershipError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.membership.promote(id, deadline).await
     }
 
-    /// Removes a replica from the group; leader only. A leader asked to remove itself hands over and answers
-    /// [`MembershipError::NotLeader`]; ask the new one.
+    /// Removes a replica from the group. The call works only on the leader. To remove itself, the
+    /// leader transfers leadership and returns [`MembershipError::NotLeader`]; retry on the new
+    /// leader.
     pub async fn remove(&self, id: ReplicaId, deadline: Instant) -> Result<(), MembershipError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.membership.remove(id, deadline).await
     }
 
-    /// Hands leadership to `to`, or to the voter that is most up to date; leader only. The new leader.
+    /// Transfers leadership to `to`, or to the most up-to-date voter, and returns the new leader.
+    /// The call works only on the leader.
     pub async fn transfer_leader(
         &self,
         to: Option<ReplicaId>,
         deadline: Instant,
     ) -> Result<ReplicaId, MembershipError> {
-        let deadline = self.inner.context.own_deadline(deadline);
+        let deadline = self.inner.context.local_deadline(deadline);
         self.inner.membership.transfer_leader(to, deadline).await
     }
 
-    /// Hands leadership over if this replica leads, then stops everything and closes the data directory.
+    /// Transfers leadership if this replica is the leader, then stops all tasks and closes the data
+    /// directory.
     pub async fn shutdown(self) {
         let Inner { context, membership, started, .. } = self.inner.as_ref();
         let deadline = context.clock.now() + context.config.timings.hand_over;
         match membership.transfer_leader(None, deadline).await {
-            Ok(leader) => tracing::info!(%leader, "handed over"),
+            Ok(leader) => tracing::info!(%leader, "transferred leadership"),
             Err(MembershipError::NotLeader { .. } | MembershipError::Stopping) => {}
-            Err(error) => tracing::info!(%error, "stops without handing over"),
+            Err(error) => tracing::info!(%error, "stopping without a leadership transfer"),
         }
         context.stop_with(StopReason::Shutdown);
         started.finish(context).await;

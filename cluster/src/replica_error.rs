@@ -2,31 +2,34 @@ use std::{io, path::PathBuf};
 
 use crate::{error::StoreError, replica_id::ReplicaId};
 
-/// Why a replica did not start.
+/// An error from starting a replica.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The configuration contradicts itself.
+    /// The configuration is invalid.
     #[error("invalid cluster configuration: {0}")]
     Config(String),
-    /// Another process listens there.
+    /// The peer port could not be bound.
     #[error(
-        "cannot listen for peers on {address}: {source}; stop the process that has the port, or set another address"
+        "cannot listen for peers on {address}: {source}; stop the process that uses the port, or \
+         set another address"
     )]
     Listen {
         /// The configured listen address.
         address: String,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
     /// A certificate or key cannot be used.
-    #[error("TLS of the peer port: {0}")]
+    #[error("invalid TLS configuration for the peer port: {0}")]
     Tls(#[from] crate::tls::TlsError),
-    /// Peers would talk in clear text over a network.
+    /// A non-loopback peer address is configured without TLS.
     #[error(
-        "peers would talk in clear text: {address} is not a loopback address; make certificates with `navarch tls init` and set the cluster's TLS files, or use loopback addresses only"
+        "peer traffic would be unencrypted: {address} is not a loopback address; create \
+         certificates with `navarch tls init` and set the cluster's TLS files, or use loopback \
+         addresses only"
     )]
     PlaintextOffLoopback {
-        /// The first address that is not on loopback.
+        /// The first non-loopback address.
         address: String,
     },
     /// The data directory cannot be read or written.
@@ -34,66 +37,67 @@ pub enum StartError {
     DataDir {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The data directory belongs to another replica, or its files contradict each other.
+    /// The data directory belongs to another replica, or its files are inconsistent.
     #[error("data directory {path} cannot be used: {reason}")]
     WrongData {
         /// The data directory.
         path: PathBuf,
-        /// What does not fit, and what to do.
+        /// The mismatch and how to fix it.
         reason: String,
     },
-    /// The log or the snapshots do not open.
+    /// The log or the snapshots could not be opened.
     #[error(transparent)]
     Storage(#[from] StoreError),
-    /// `bootstrap` is set but the group must not be formed.
+    /// `bootstrap` is set, but the group cannot be formed safely.
     #[error("bootstrap refused: {0}")]
     Bootstrap(String),
     /// A thread or runtime did not start.
     #[error("cannot start {what}: {source}")]
     Runtime {
-        /// Which thread or runtime.
+        /// The thread or runtime that failed to start.
         what: &'static str,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Raft stopped while it started.
+    /// Raft failed during startup.
     #[error("Raft did not start: {0}")]
     Raft(String),
-    /// The start was given up from outside.
-    #[error("the start was cancelled")]
+    /// Startup was canceled.
+    #[error("startup was canceled")]
     Cancelled,
 }
 
-/// Why a proposal has no answer. Only [`ProposeError::Unknown`] leaves open whether it takes effect.
+/// An error from a proposal. Only after [`ProposeError::Unknown`] may the proposal still take
+/// effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// This replica does not lead; nothing was proposed.
+    /// This replica is not the leader. Nothing was proposed.
     #[error("not the leader; {}", describe_leader(.leader))]
     NotLeader {
-        /// Who leads, as far as this replica knows.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
-    /// The proposal may or may not take effect; repeat it only under the same request id.
-    #[error("it is unknown whether the proposal takes effect: {reason}")]
+    /// The proposal may or may not take effect. Retry it only with the same request ID.
+    #[error("the outcome of the proposal is unknown: {reason}")]
     Unknown {
-        /// What cut the answer off.
+        /// The reason why no result arrived.
         reason: String,
     },
-    /// Too many proposals wait; nothing was proposed.
-    #[error("{limit} proposals wait already; try again later")]
+    /// The proposal queue is full. Nothing was proposed.
+    #[error("the proposal queue is full ({limit} proposals); try again later")]
     Overloaded {
-        /// The bound of the queue.
+        /// The queue's capacity.
         limit: usize,
     },
-    /// Nothing was proposed.
+    /// The proposal exceeds the size limit. Nothing was proposed.
     #[error("a proposal of {bytes} bytes is over the limit of {limit} bytes; make it smaller")]
     TooLarge {
-        /// Its size.
+        /// The proposal's size in bytes.
         bytes: usize,
-        /// The limit.
+        /// The size limit in bytes.
         limit: usize,
     },
     /// This replica is shutting down, was removed, or failed; nothing was proposed.
@@ -101,21 +105,22 @@ pub enum ProposeError {
     Stopping,
 }
 
-/// Why no snapshot was handed out.
+/// An error from exporting a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    /// It belongs to no group yet.
-    #[error("this replica belongs to no group yet; ask another")]
+    /// This replica has not joined a group yet.
+    #[error("this replica belongs to no group yet; try another replica")]
     NotFormed,
-    /// Each takes disk and processor time.
+    /// Another export is running. Exports are serialized because they use disk space and CPU.
     #[error(
-        "another snapshot is being handed out; try again when it is done, or ask another replica"
+        "another snapshot export is in progress; try again when it is done, or use another \
+         replica"
     )]
     Busy,
-    /// The state machine did not answer in time.
-    #[error("the state was not handed out in time; try again, or ask another replica")]
+    /// The state machine did not produce the snapshot in time.
+    #[error("the snapshot export timed out; try again, or use another replica")]
     Late,
-    /// It could not be written beside the replica's own snapshots, or not read back.
+    /// The temporary snapshot file could not be written or read.
     #[error("the snapshot could not be written: {0}")]
     Store(#[from] StoreError),
     /// This replica is shutting down or was removed.
@@ -123,25 +128,25 @@ pub enum ExportError {
     Stopping,
 }
 
-/// Why a read cannot be served up to date.
+/// An error from a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// No leader confirmed a read index before the deadline.
     #[error("no leader confirmed the read in time: {reason}")]
     NoLeader {
-        /// The last thing that went wrong.
+        /// The most recent failure.
         reason: String,
     },
-    /// The read index is known, but this replica has not applied it before the deadline.
-    #[error("this replica has not applied index {index} in time")]
+    /// The read index is known, but this replica did not apply it before the deadline.
+    #[error("this replica did not apply index {index} in time")]
     Behind {
-        /// What it must apply.
+        /// The log index that the read waited for.
         index: u64,
     },
-    /// Too many reads wait.
-    #[error("{limit} reads wait already; try again later")]
+    /// The read queue is full.
+    #[error("the read queue is full ({limit} reads); try again later")]
     Overloaded {
-        /// The bound of the queue.
+        /// The queue's capacity.
         limit: usize,
     },
     /// This replica is shutting down, was removed, or failed.
@@ -149,31 +154,32 @@ pub enum ReadError {
     Stopping,
 }
 
-/// Why a relayed call has no answer. Only [`RelayError::Unknown`] leaves open whether it was carried out.
+/// An error from a relayed call. Only after [`RelayError::Unknown`] may the call have been
+/// executed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RelayError {
     /// No leader was known before the deadline.
     #[error("no leader is known")]
     NoLeader,
-    /// The call never left this replica.
+    /// The call was not sent to the leader.
     #[error("the call did not reach the leader: {reason}")]
     NotSent {
-        /// What prevented it.
+        /// The reason why the call was not sent.
         reason: String,
     },
-    /// The call met a replica that does not lead, and was not carried out.
-    #[error("the replica that was taken for the leader does not lead")]
+    /// The receiving replica is not the leader and did not execute the call.
+    #[error("the call reached a replica that is not the leader")]
     NotLeader,
-    /// Too many calls wait; this one was not sent.
-    #[error("{limit} relayed calls wait already; try again later")]
+    /// The relay queue is full. The call was not sent.
+    #[error("the queue of calls to the leader is full ({limit} calls); try again later")]
     Overloaded {
-        /// The bound of the queue.
+        /// The queue's capacity.
         limit: usize,
     },
-    /// The call was sent, and its answer is lost.
-    #[error("the call was sent but not answered: {reason}")]
+    /// The call was sent, but no response arrived.
+    #[error("the call was sent to the leader, but no response arrived: {reason}")]
     Unknown {
-        /// What cut the answer off.
+        /// The reason why no response arrived.
         reason: String,
     },
     /// This replica is shutting down, was removed, or failed.
@@ -181,70 +187,70 @@ pub enum RelayError {
     Stopping,
 }
 
-/// Why the group's membership, or its leader, was not changed.
+/// An error from a membership change or leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    /// Only the leader changes the membership.
+    /// This replica is not the leader, so it cannot change the membership.
     #[error("not the leader; {}", describe_leader(.leader))]
     NotLeader {
-        /// Who leads, as far as this replica knows.
+        /// The current leader, if known.
         leader: Option<ReplicaId>,
     },
-    /// The replica to add does not answer.
-    #[error("replica {name:?} does not answer at {address}: {reason}; start it first")]
+    /// The replica to add is unreachable.
+    #[error("replica {name:?} is unreachable at {address}: {reason}; start it first")]
     Unreachable {
-        /// Its name.
+        /// The replica's name.
         name: String,
-        /// Its peer address.
+        /// The replica's peer address.
         address: String,
-        /// What went wrong.
+        /// The reason why the call to the replica failed.
         reason: String,
     },
-    /// What answers there cannot be added.
+    /// The replica at the address is not eligible to join.
     #[error("replica {name:?} at {address} cannot be added: {reason}")]
     Refused {
-        /// Its name.
+        /// The replica's name.
         name: String,
-        /// Its peer address.
+        /// The replica's peer address.
         address: String,
-        /// Why, and what to do.
+        /// The reason for the rejection and how to fix it.
         reason: String,
     },
-    /// The membership does not name it.
+    /// The replica is not a member of the group.
     #[error("no replica {id} in the group")]
     NotFound {
-        /// The id asked for.
+        /// The requested replica ID.
         id: ReplicaId,
     },
-    /// It would leave the group without voters.
+    /// The removal would leave the group without voters.
     #[error("replica {id} is the only voter; promote another one first")]
     LastVoter {
-        /// The id asked for.
+        /// The requested replica ID.
         id: ReplicaId,
     },
-    /// It does not catch up.
+    /// The learner did not catch up before the deadline.
     #[error("replica {id} is {lag} entries behind and did not catch up in time; try again later")]
     Behind {
-        /// The id asked for.
+        /// The requested replica ID.
         id: ReplicaId,
-        /// Entries that it lacks.
+        /// The number of log entries by which the learner lags.
         lag: u64,
     },
-    /// Another change is under way.
-    #[error("another change of the membership is under way; try again later")]
+    /// Another membership change is in progress.
+    #[error("another membership change is in progress; try again later")]
     InProgress,
-    /// The target of a transfer is no other voter.
-    #[error("leadership cannot go to replica {id}: {reason}")]
+    /// The target of a leadership transfer is not a reachable voter, or did not take over.
+    #[error("cannot transfer leadership to replica {id}: {reason}")]
     BadTarget {
-        /// The id asked for.
+        /// The ID of the target replica.
         id: ReplicaId,
-        /// Why.
+        /// The reason why the transfer failed.
         reason: String,
     },
     /// The change may or may not take effect; it is safe to repeat.
-    #[error("it is unknown whether the change takes effect: {reason}; it is safe to repeat")]
+    #[error("the outcome of the membership change is unknown: {reason}; it is safe to repeat")]
     Unknown {
-        /// What cut the answer off.
+        /// The reason why no result arrived.
         reason: String,
     },
     /// This replica is shutting down, was removed, or failed.
@@ -254,7 +260,7 @@ pub enum MembershipError {
 
 fn describe_leader(leader: &Option<ReplicaId>) -> String {
     match leader {
-        Some(id) => format!("replica {id} leads"),
+        Some(id) => format!("replica {id} is the leader"),
         None => "no leader is known".to_owned(),
     }
 }

@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// A replica's id within its group; from 1, and never used twice in a group's life.
+/// A replica's ID within its group. IDs start at 1 and are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId(pub u64);
 

@@ -4,21 +4,21 @@ use navarch_host::{Clock, Network, Spawner};
 
 use crate::{fatal::FatalHook, relay::RelayHandler, state_machine::StateMachine};
 
-/// What a replica is given by its host.
+/// The dependencies that the host application passes to a replica.
 pub struct ReplicaParts {
-    /// The state that the group agrees on, empty.
+    /// The replicated state machine, in its initial empty state.
     pub state_machine: Box<dyn StateMachine>,
-    /// Answers calls that other replicas relay to this one.
+    /// Handles calls that other replicas relay to this replica.
     pub relay_handler: Arc<dyn RelayHandler>,
-    /// The callers' time: deadlines count on it, and its wall clock is what the group is told.
+    /// The clock for callers' deadlines. It also supplies the wall time that this replica reports.
     pub clock: Clock,
-    /// The group's own time, by which it waits for peers and disks. Raft's elections follow the system's time
-    /// whatever is given here, so only a `clock` that somebody moves by hand is a reason for another one.
+    /// The clock for peer and disk timeouts. Raft elections always use system time, so this needs
+    /// to differ from `clock` only when `clock` is advanced manually.
     pub timers: Clock,
-    /// Where relayed calls are carried out; Raft gets a runtime of its own from it.
+    /// Runs relayed calls and creates Raft's dedicated runtime.
     pub spawner: Arc<dyn Spawner>,
-    /// How peers are reached.
+    /// The network that connects this replica to its peers.
     pub network: Arc<dyn Network>,
-    /// What happens at a fault that this replica must not survive.
+    /// The handler for fatal faults.
     pub fatal: FatalHook,
 }

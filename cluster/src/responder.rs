@@ -1,29 +1,30 @@
-//! Answers from Raft's thread to callers on other threads.
+//! Delivers responses from the Raft thread to callers on other threads.
 //!
-//! Waking a task of another runtime costs a system call. That runtime then also writes each answer to its socket before it
-//! takes the next one. So the answers of a batch cross to each runtime together.
+//! Waking a task on another runtime costs a system call, and that runtime then writes each response
+//! to its socket before it takes the next. The responses of a batch are therefore passed to each
+//! runtime together.
 
 use tokio::{runtime::Handle, sync::oneshot};
 
-/// The sending half of a one-shot channel, which knows the runtime of its receiver.
+/// A one-shot sender that records its receiver's runtime.
 pub(crate) struct Responder<T> {
     sender: oneshot::Sender<T>,
     runtime: Option<Handle>,
 }
 
 impl<T: Send + 'static> Responder<T> {
-    /// A channel whose receiver is awaited by the calling task.
+    /// Creates a channel whose receiver the calling task awaits.
     pub(crate) fn channel() -> (Self, oneshot::Receiver<T>) {
         let (sender, receiver) = oneshot::channel();
         (Self { sender, runtime: Handle::try_current().ok() }, receiver)
     }
 
-    /// Whether the caller has stopped waiting.
+    /// Returns whether the caller has stopped waiting.
     pub(crate) fn is_closed(&self) -> bool {
         self.sender.is_closed()
     }
 
-    /// Sends each answer. Callers that have gone away need none.
+    /// Sends each response, ignoring callers that have stopped waiting.
     pub(crate) fn send_all(answers: impl IntoIterator<Item = (Self, T)>) {
         let here = Handle::try_current().ok().map(|runtime| runtime.id());
         let mut by_runtime: Vec<(Handle, Vec<_>)> = Vec::new();
@@ -53,9 +54,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a caller could get another one's answer, or none because another caller or its runtime is gone.
     #[test]
-    fn each_caller_gets_its_own_answer() {
+    fn send_all_reaches_each_caller_despite_dropped_receivers_and_runtimes() {
         let runtimes = [(); 3].map(|()| Builder::new_current_thread().build().unwrap());
         let channels =
             (0..9).map(|number| runtimes[number % 3].block_on(async { Responder::channel() }));

@@ -18,23 +18,24 @@ use crate::{
     types::{LeaderId, LogId, Membership, ReplicaInfo, SnapshotMeta, StoredMembership},
 };
 
-/// The id of the one replica of a restored group.
+/// The ID of the single replica in a restored group.
 const FIRST_ID: u64 = 1;
-/// What a fresh file system holds by itself.
-const NOT_OURS: &str = "lost+found";
+/// The directory that a new file system contains. It is ignored in the emptiness check.
+const LOST_AND_FOUND: &str = "lost+found";
 
-/// Why no group was made of a snapshot.
+/// An error from restoring a snapshot into a new group.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// What lies there may be the votes of another group.
+    /// The data directory is not empty and may hold another group's votes.
     #[error(
-        "data directory {} is not empty ({found} lies in it): give an empty one, or move what is there away",
+        "data directory {} is not empty (it contains {found}): use an empty directory, or move \
+         its contents away",
         directory.display()
     )]
     NotEmpty {
         /// The data directory.
         directory: PathBuf,
-        /// One of its entries.
+        /// The name of one entry in the directory.
         found: String,
     },
     /// The directory cannot be listed.
@@ -42,24 +43,26 @@ pub enum RestoreError {
     List {
         /// The data directory.
         directory: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The configuration contradicts itself.
+    /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] StartError),
     /// The directory cannot be written.
-    #[error("{0}; empty the data directory before another try")]
+    #[error("{0}; empty the data directory before you try again")]
     Store(#[from] StoreError),
 }
 
-/// Makes a new group of the one replica that `config` describes, whose state is `image` up to `last_index`, in
-/// its empty data directory: the group's id. The replica goes on from there at its next start. Terms and replica
-/// ids begin anew: no replica of another group is ever heard by this one. Blocks.
+/// Creates a single-replica group from the snapshot `image`, which covers the log up to
+/// `last_index`, and returns the new group's ID. The replica in `config` serves this state from its
+/// next start. Terms and replica IDs start over, and messages from the old group are rejected. This
+/// call blocks.
 ///
 /// # Errors
 ///
-/// If the directory is not empty or cannot be written, or the configuration is wrong.
+/// Returns an error if the data directory is not empty or not writable, or the configuration is
+/// invalid.
 pub fn restore(
     config: &ReplicaConfig,
     last_index: u64,
@@ -78,7 +81,7 @@ pub fn restore(
         public_address: config.public_address.clone(),
         store_id: identity.get().store_id,
     };
-    // The identity first: a directory that was left half-way never forms another group.
+    // The identity is written first, so that a partly restored directory never forms another group.
     identity.claim(&group_id, FIRST_ID)?;
     let snapshots = SnapshotStore::open(directory, identity)?;
     snapshots.build(meta(last_index, info)?, image)?;
@@ -94,14 +97,14 @@ fn check_empty(directory: &Path) -> Result<(), RestoreError> {
     };
     for entry in entries {
         let found = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
-        if found != NOT_OURS {
+        if found != LOST_AND_FOUND {
             return Err(RestoreError::NotEmpty { directory: directory.to_owned(), found });
         }
     }
     Ok(())
 }
 
-/// Everything up to `last_index` as if it had been agreed on before the first term.
+/// Builds snapshot metadata that treats all entries up to `last_index` as committed in term 0.
 fn meta(last_index: u64, info: ReplicaInfo) -> Result<SnapshotMeta, StartError> {
     let last_log_id = Some(LogId::new(LeaderId::new(0, 0), last_index));
     let nodes = BTreeMap::from([(FIRST_ID, info)]);

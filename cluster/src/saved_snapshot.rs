@@ -10,91 +10,92 @@ use crate::{
     snapshot_store::{SnapshotFile, begins_as_snapshot},
 };
 
-/// A snapshot that a person keeps. Every byte of the file was checked.
+/// A snapshot backup file whose entire content has been verified.
 #[derive(Debug)]
 pub struct SavedSnapshot {
     file: SnapshotFile,
 }
 
-/// What a snapshot's head says.
+/// The metadata in a snapshot file's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
-    /// The format of the file.
+    /// The file's format version.
     pub format_version: u32,
-    /// The feature level whose proposals its state may hold.
+    /// The highest feature level that the snapshot's state may use.
     pub feature_level: u32,
-    /// The group that it was taken from.
+    /// The ID of the group that the snapshot was taken from.
     pub group_id: String,
-    /// The last log index that it holds.
+    /// The index of the last log entry that the snapshot covers.
     pub last_index: u64,
-    /// The term of that entry.
+    /// The term of the last log entry that the snapshot covers.
     pub last_term: u64,
-    /// The replica that led in that term.
+    /// The leader that wrote the last log entry that the snapshot covers.
     pub last_leader: ReplicaId,
-    /// The replicas of that time, by id.
+    /// The group's replicas at the time of the snapshot, ordered by ID.
     pub replicas: Vec<SnapshotReplica>,
-    /// Size of the file.
+    /// The file's size in bytes.
     pub bytes: u64,
-    /// BLAKE3 of the compressed body.
+    /// The BLAKE3 hash of the compressed body.
     pub body_blake3: [u8; 32],
 }
 
-/// A replica as a snapshot knows it.
+/// A replica as recorded in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotReplica {
-    /// Its id in that group.
+    /// The replica's ID in the snapshot's group.
     pub id: ReplicaId,
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// Where other replicas reached it.
+    /// The replica's peer address.
     pub address: String,
-    /// Whether it voted.
+    /// Whether the replica was a voter.
     pub voter: bool,
 }
 
-/// Why a file cannot be used as a snapshot.
+/// An error from opening a snapshot backup file.
 #[derive(Debug, thiserror::Error)]
 pub enum SavedSnapshotError {
-    /// It is not there, or cannot be read.
+    /// The file is missing or unreadable.
     #[error("cannot read {}: {source}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// It never was one.
-    #[error("{} is no snapshot of a Navarch group: it does not begin as one does", path.display())]
+    /// The file is not a Navarch snapshot.
+    #[error("{} is not a Navarch snapshot: it has no snapshot header", path.display())]
     Foreign {
         /// The file.
         path: PathBuf,
     },
-    /// Bytes are missing or altered.
+    /// The file is truncated or corrupt.
     #[error("snapshot {} is damaged: {what}; use another copy", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         what: String,
     },
-    /// A newer version wrote it.
-    #[error("snapshot {} needs {needed}, this program knows up to {supported}: use the version that wrote it", path.display())]
+    /// A newer version of Navarch wrote the file.
+    #[error("snapshot {} needs {needed}, but this binary supports up to {supported}: use the version \
+         that wrote it", path.display())]
     Newer {
         /// The file.
         path: PathBuf,
-        /// What it needs.
+        /// The version that the file requires.
         needed: String,
-        /// What this program offers.
+        /// The newest version that this binary supports.
         supported: u32,
     },
 }
 
 impl SavedSnapshot {
-    /// Opens `path` and checks all of it. Blocks for as long as reading it takes.
+    /// Opens `path` and verifies the whole file. This call blocks while it reads.
     ///
     /// # Errors
     ///
-    /// If it is no whole snapshot that this program reads.
+    /// Returns an error if the file is not a complete snapshot in a supported format.
     pub fn open(path: &Path) -> Result<Self, SavedSnapshotError> {
         let unreadable = |source| SavedSnapshotError::Read { path: path.to_owned(), source };
         let mut beginning = Vec::new();
@@ -107,7 +108,7 @@ impl SavedSnapshot {
         Ok(Self { file })
     }
 
-    /// What its head says.
+    /// Returns the metadata from the snapshot's header.
     pub fn info(&self) -> SnapshotInfo {
         let meta = self.file.meta();
         let last = meta.last_log_id;
@@ -131,17 +132,17 @@ impl SavedSnapshot {
         }
     }
 
-    /// The state as an [`StateSnapshot`](crate::Image) wrote it. Blocks.
+    /// Returns a blocking reader for the state that a [`StateSnapshot`](crate::Image) wrote.
     ///
     /// # Errors
     ///
-    /// If the file cannot be read any more.
+    /// Returns an error if the file is no longer readable.
     pub fn image(&self) -> io::Result<impl Read + use<>> {
         self.file.read_image()
     }
 }
 
-/// What is said of a replica's own snapshot is no advice to a person with a copy.
+/// Converts a store error, whose advice to rejoin the group does not apply to a backup file.
 fn refusal(path: &Path, error: StoreError) -> SavedSnapshotError {
     let path = path.to_owned();
     match error {

@@ -13,7 +13,7 @@ use crate::{
     log_store::{SledOptions, StoreHost},
     membership::Membership,
     proposer::Proposer,
-    raft_start::Admission,
+    raft_start::GroupStart,
     read_index::ReadIndexer,
     relay::RelayClient,
     replica_error::StartError,
@@ -23,10 +23,10 @@ use crate::{
     transport::{Channels, Inbox, PeerPort, PeerPortService},
 };
 
-/// Invitations that wait to be answered; there is one leader to send them.
+/// The capacity of the invitation queue. It is small because only the leader sends invitations.
 const INVITATIONS: usize = 4;
 
-/// What answers the callers of a replica.
+/// The components that serve a replica's callers.
 pub(crate) struct Services {
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) reads: Arc<ReadIndexer>,
@@ -48,14 +48,14 @@ impl Services {
     }
 }
 
-/// What must be closed at the end.
+/// The resources that a replica must close on shutdown.
 pub(crate) struct Started {
     storage: Storage,
     port: Mutex<Option<TaskHandle>>,
 }
 
 impl Started {
-    /// Closes everything after the stop was given.
+    /// Shuts down Raft, the peer port and the log after the stop signal.
     pub(crate) async fn finish(&self, context: &Context) {
         let limit = context.config.timings.hand_over;
         if let Some(running) = context.running() {
@@ -72,12 +72,12 @@ impl Started {
         }
         context.channels.clear();
         if let Err(error) = self.storage.log.close().await {
-            tracing::warn!(%error, "the log was not closed in order");
+            tracing::warn!(%error, "the log did not close cleanly");
         }
     }
 }
 
-/// Brings a replica up on a runtime of its own.
+/// Starts a replica on a dedicated runtime.
 pub(crate) async fn start(
     config: ReplicaConfig,
     parts: ReplicaParts,
@@ -105,7 +105,7 @@ async fn start_here(
     tls: Option<Arc<PeerTls>>,
     raft_tasks: Arc<dyn Spawner>,
 ) -> Result<(Arc<Context>, Services, Started), StartError> {
-    // The port first: a second process on it must not touch the data.
+    // The port is bound first, so that a duplicate process fails before it touches the data.
     let port = PeerPort::bind(&*parts.network, &config.listen, tls.clone()).await?;
     let store_host = StoreHost {
         clock: parts.timers.clone(),
@@ -146,7 +146,7 @@ async fn start_here(
         storage: storage.clone(),
         port: Mutex::new(Some(context.raft_tasks.spawn("peer port", serving))),
     };
-    let admission = Admission {
+    let group_start = GroupStart {
         context: Arc::clone(&context),
         storage,
         plans,
@@ -154,7 +154,7 @@ async fn start_here(
         fatal: parts.fatal,
         membership: Arc::clone(&services.membership),
     };
-    match admission.run(invited).await {
+    match group_start.run(invited).await {
         Ok(()) => Ok((context, services, started)),
         Err(error) => {
             context.stop_with(StopReason::NotFormed(error.to_string()));
@@ -164,7 +164,7 @@ async fn start_here(
     }
 }
 
-/// What this build can carry out, as the data directory and the peers are told.
+/// Loads the feature level state and records the range of levels that this build supports.
 fn levels(config: &ReplicaConfig, parts: &ReplicaParts, is_new: bool) -> Levels {
     let supported = parts.state_machine.supported_feature_level();
     let build = Build {

@@ -11,25 +11,25 @@ use crate::{
     vitals::Vitals,
 };
 
-/// A shorter gap between answers is normal on a busy host.
+/// The minimum contact limit. Shorter gaps between responses are normal on a busy host.
 const MIN_CONTACT_LIMIT: Duration = Duration::from_secs(2);
 
-/// The group as one replica sees it.
+/// One replica's view of the group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupStatus {
-    /// The group; `None` before this replica belongs to one.
+    /// The group's ID, or `None` if this replica has not joined a group.
     pub cluster_id: Option<String>,
-    /// This replica in the group; `None` before it belongs to one.
+    /// This replica's ID, or `None` if it has not joined a group.
     pub local: Option<ReplicaId>,
     /// This replica's name.
     pub name: String,
-    /// This replica's store.
+    /// This replica's store ID.
     pub store_id: String,
-    /// The newest term it knows.
+    /// The latest Raft term that this replica has seen.
     pub term: u64,
-    /// The leader, while one is known.
+    /// The current leader, if known.
     pub leader: Option<ReplicaId>,
-    /// Index of the last entry that is agreed on, as far as this replica knows.
+    /// The index of the last entry that this replica knows to be committed.
     pub committed: u64,
     /// Index of the last entry that this replica has applied.
     pub applied: u64,
@@ -37,55 +37,58 @@ pub struct GroupStatus {
     pub last_log: u64,
     /// Index of the last entry that this replica's newest snapshot covers.
     pub snapshot: u64,
-    /// Whether an operator keeps the group at its level, as far as this replica knows.
+    /// Whether an operator has pinned the group's feature level, as known to this replica.
     pub level_hold: LevelHold,
-    /// Syncs of this replica's log since it started.
+    /// Statistics on this replica's log syncs since startup.
     pub log_syncs: LogSyncs,
-    /// Time since the last contact with the leader, or, without a leader, since this replica last knew one, itself
-    /// included. `None` on the leader, and if no leader was ever known.
+    /// Time since the last contact with the leader, or, without a leader, since this replica last
+    /// knew one, itself included. `None` on the leader, and if no leader was ever known.
     pub leader_contact: Option<Duration>,
-    /// All replicas of the newest membership, by id.
+    /// All replicas in the latest membership, ordered by ID.
     pub replicas: Vec<ReplicaStatus>,
 }
 
-/// One replica of a group as another sees it.
+/// The status of one replica, as seen by the reporting replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// Its id.
+    /// The replica's ID.
     pub id: ReplicaId,
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// Where other replicas reach it.
+    /// The replica's peer address.
     pub address: String,
-    /// Where clients reach it.
+    /// The address that clients connect to.
     pub public_address: String,
-    /// Its store.
+    /// The replica's store ID.
     pub store_id: String,
-    /// The build that it runs; none: it has not answered since this replica started.
+    /// The replica's build, or `None` if it has not responded since the reporting replica started.
     pub build: Option<Build>,
-    /// Its disk and certificates; none: it has not answered since this replica started.
+    /// The replica's disk and certificate health, or `None` if it has not responded since the
+    /// reporting replica started.
     pub vitals: Option<Vitals>,
-    /// What it does.
+    /// The replica's role.
     pub role: Role,
-    /// Whether it votes.
+    /// Whether the replica is a voter.
     pub voter: bool,
-    /// The last entry it is known to hold; known to the leader, and to each replica of itself.
+    /// The last log index that the replica is known to have. The leader reports this for all
+    /// replicas, and other replicas only for themselves.
     pub matched: Option<u64>,
-    /// Entries that it lacks; known to the leader.
+    /// The number of log entries by which the replica lags. Only the leader reports this.
     pub lag: Option<u64>,
-    /// Time since it last answered the leader; known to the leader. If it has never answered this leader, this is `None`
-    /// until the contact limit has passed, and the time since the election afterwards.
+    /// The time since the replica last responded to the leader. Only the leader reports this. For a
+    /// replica that never responded, it is `None` until the contact limit has passed, and then the
+    /// time since the election.
     pub last_contact: Option<Duration>,
 }
 
-/// What a replica does in its group.
+/// A replica's Raft role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Orders the entries.
+    /// Accepts proposals and replicates the log.
     Leader,
-    /// Votes.
+    /// Stores the log and votes in elections.
     Follower,
-    /// Keeps the log without a vote.
+    /// Stores the log but does not vote.
     Learner,
 }
 
@@ -113,7 +116,8 @@ pub(crate) fn status(context: &Context) -> GroupStatus {
     status
 }
 
-/// The lease spans several heartbeats, however long they are configured to be.
+/// Returns the time without contact after which a replica counts as unreachable. It is at least one
+/// lease, which spans several heartbeats.
 pub(crate) fn contact_limit(context: &Context) -> Duration {
     context.lease().max(MIN_CONTACT_LIMIT)
 }
@@ -127,7 +131,7 @@ fn leader_contact(context: &Context, leadership: Leadership) -> Option<Duration>
     }
 }
 
-/// Returns the time since this replica was elected in `term`, once all others should have answered.
+/// Returns the time since this replica was elected in `term`, if it exceeds the contact limit.
 fn overdue_since_election(context: &Context, term: u64) -> Option<Duration> {
     let (_, at) = context.elected.borrow().filter(|(elected_in, _)| *elected_in == term)?;
     Some(context.clock.now().since(at)).filter(|since| *since > contact_limit(context))
@@ -163,7 +167,7 @@ fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
             true => last_log,
             false => replicated.and_then(|matched| matched.map(|log_id| log_id.index)),
         };
-        let heard = metrics.heartbeat.as_ref().and_then(|all| all.get(&id).copied().flatten());
+        let last_ack = metrics.heartbeat.as_ref().and_then(|all| all.get(&id).copied().flatten());
         let after = |index: Option<u64>| index.map_or(0, |index| index + 1);
         status.replicas.push(ReplicaStatus {
             id: ReplicaId(id),
@@ -184,8 +188,8 @@ fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
             voter,
             matched,
             lag: leads.then(|| after(last_log).saturating_sub(after(matched))),
-            last_contact: heard
-                .map(|heard| heard.elapsed())
+            last_contact: last_ack
+                .map(|last_ack| last_ack.elapsed())
                 .or(overdue)
                 .filter(|_| leads && id != own_id),
         });

@@ -15,15 +15,16 @@ use crate::{
     snapshot_store::SnapshotStore,
 };
 
-/// Which engine keeps the log.
+/// The storage engine for the Raft log.
 #[derive(Clone, Debug)]
 pub(crate) enum LogEngine {
     Sled(SledOptions),
-    /// For simulation: what is not synced is lost with the replica, the disk itself is not.
+    /// An in-memory disk for simulation. Synced data survives a replica restart, and unsynced data
+    /// is lost.
     Memory(MemoryDisk),
 }
 
-/// Everything that a replica keeps in its data directory, open and checked.
+/// The opened and verified contents of a replica's data directory.
 #[derive(Clone)]
 pub(crate) struct Storage {
     pub(crate) identity: Arc<IdentityFile>,
@@ -33,8 +34,8 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Opens or creates `directory`. What was acknowledged is there and synced when this returns, or it is
-    /// refused with the reason and what to do.
+    /// Opens or creates `directory`. On success, all acknowledged data is present and synced.
+    /// Otherwise the error gives the reason and the recovery steps.
     pub(crate) async fn open(
         directory: PathBuf,
         engine: LogEngine,
@@ -62,7 +63,8 @@ impl Storage {
 
 type Files = (Arc<DirectoryLock>, Arc<IdentityFile>, Arc<SnapshotStore>);
 
-/// Opens what is not the log; on a thread, since verifying a large snapshot takes long.
+/// Opens the lock, identity and snapshots on a separate thread, because verifying a large snapshot
+/// is slow.
 async fn open_files(
     directory: PathBuf,
     expected: Expected,
@@ -81,7 +83,7 @@ async fn open_files(
     opened.await.unwrap_or(Err(StoreError::Closed))
 }
 
-/// The log must begin where the newest snapshot ends, or before.
+/// Checks that there is no gap between the newest snapshot and the start of the log.
 fn check_coverage(
     directory: &Path,
     log: &StoredState,

@@ -13,7 +13,7 @@ use crate::{
         Applier,
         test_machine::{Published, TestMachine},
     },
-    types::{Carried, Entry, LeaderId, LogId, Payload, TypeConfig},
+    types::{Entry, LeaderId, LogEntryPayload, LogId, Payload, TypeConfig},
 };
 
 async fn open(directory: &Path) -> Result<Storage, StoreError> {
@@ -48,13 +48,13 @@ fn log_id(index: u64) -> LogId {
 fn entries(range: std::ops::Range<u64>) -> Vec<Entry> {
     let entry = |index: u64| Entry {
         log_id: log_id(index),
-        payload: Carried::Normal(Payload(index.to_le_bytes().to_vec().into())),
+        payload: LogEntryPayload::Normal(Payload(index.to_le_bytes().to_vec().into())),
     };
     range.map(entry).collect()
 }
 
-/// Applies 0..20, takes a snapshot, purges up to 9, appends and commits up to 29.
-async fn live(storage: &mut Storage) {
+/// Applies entries 0..20, takes a snapshot, purges up to 9, commits up to 24 and appends up to 29.
+async fn populate(storage: &mut Storage) {
     let (mut applier, _) = applier(storage);
     storage.log.blocking_append(entries(0..20)).await.unwrap();
     let items = entries(0..20).into_iter().map(|entry| Ok((entry, None)));
@@ -68,12 +68,11 @@ async fn live(storage: &mut Storage) {
     storage.log.blocking_append(entries(20..30)).await.unwrap();
 }
 
-/// Without it a restart would lose state, or show entries as applied that were never committed.
 #[tokio::test]
-async fn a_restart_installs_the_snapshot_and_replays_the_log_after_it() {
+async fn restart_installs_snapshot_and_replays_only_committed_entries() {
     let directory = tempfile::tempdir().unwrap();
     let mut storage = open(directory.path()).await.unwrap();
-    live(&mut storage).await;
+    populate(&mut storage).await;
     storage.log.close().await.unwrap();
     drop(storage);
     let storage = open(directory.path()).await.unwrap();
@@ -90,12 +89,11 @@ async fn a_restart_installs_the_snapshot_and_replays_the_log_after_it() {
     assert_eq!(indexes, (0..25).collect::<Vec<_>>());
 }
 
-/// Without it a log whose beginning is gone would be taken for all there is, and old state be lost silently.
 #[tokio::test]
-async fn a_purged_log_without_its_snapshot_is_refused() {
+async fn purged_log_without_snapshot_fails_to_open() {
     let directory = tempfile::tempdir().unwrap();
     let mut storage = open(directory.path()).await.unwrap();
-    live(&mut storage).await;
+    populate(&mut storage).await;
     storage.log.close().await.unwrap();
     drop(storage);
     fs::remove_dir_all(directory.path().join("snapshots")).unwrap();
@@ -104,9 +102,8 @@ async fn a_purged_log_without_its_snapshot_is_refused() {
     assert!(error.contains("joins as a new replica"), "{error}");
 }
 
-/// Without it two processes could write one log; or a closed store would keep its directory.
 #[tokio::test]
-async fn a_directory_is_in_use_until_its_store_is_closed() {
+async fn data_directory_is_locked_until_store_is_closed() {
     let directory = tempfile::tempdir().unwrap();
     let storage = open(directory.path()).await.unwrap();
     let error = open(directory.path()).await.err().unwrap();
@@ -116,9 +113,8 @@ async fn a_directory_is_in_use_until_its_store_is_closed() {
     open(directory.path()).await.unwrap();
 }
 
-/// Without it a log could be moved under the identity of another store, votes and all.
 #[tokio::test]
-async fn the_log_of_another_store_is_refused() {
+async fn log_copied_from_another_store_fails_to_open() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     for directory in [&one, &two] {
         let storage = open(directory.path()).await.unwrap();

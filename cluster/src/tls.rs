@@ -1,10 +1,10 @@
 //! Mutual TLS between replicas.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | this one | loading the certificate files, also while the replica runs, and both halves of a handshake |
-//! | `dates` | certificates that are out of date go on working |
-//! | `init` | making a certificate authority and one certificate per replica |
+//! | this module | loading and reloading certificates, and both sides of the handshake |
+//! | `dates` | accepting certificates outside their validity period |
+//! | `init` | creating a CA and one certificate per replica |
 
 mod dates;
 mod init;
@@ -33,10 +33,10 @@ pub use init::{TlsInitError, TlsInitReport, init_tls, init_tls_for};
 use self::dates::AnyDate;
 use crate::config::TlsFiles;
 
-/// What both ends speak, as TLS calls it.
+/// The ALPN protocol ID of HTTP/2.
 const HTTP_2: &[u8] = b"h2";
 
-/// Why certificate files cannot be used.
+/// An error from loading certificate files.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
@@ -44,26 +44,28 @@ pub enum TlsError {
     Read {
         /// The file.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The files are no PEM, or the key is not the certificate's.
+    /// The files are not valid PEM, or the key does not match the certificate.
     #[error(
-        "{certificate} with key {key} and authority {ca} cannot be used: {reason}; make a new set with `navarch tls init`"
+        "{certificate} with key {key} and CA {ca} cannot be used: {reason}; create a new set \
+         with `navarch tls init`"
     )]
     Unusable {
         /// The configured certificate file.
         certificate: PathBuf,
         /// The configured key file.
         key: PathBuf,
-        /// The configured authority file.
+        /// The configured CA file.
         ca: PathBuf,
-        /// What does not fit.
+        /// The reason why the files are invalid.
         reason: String,
     },
 }
 
-/// The certificates of a replica; both ends of a connection show and demand a certificate of one authority.
+/// A replica's peer TLS state. Both ends of a connection must present a certificate from the same
+/// CA.
 pub(crate) struct PeerTls {
     files: TlsFiles,
     loaded: RwLock<Loaded>,
@@ -71,20 +73,20 @@ pub(crate) struct PeerTls {
 
 #[derive(Clone)]
 struct Loaded {
-    /// Of the three files.
+    /// A hash of the CA, certificate and key files, which is used to detect changes.
     digest: blake3::Hash,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
 }
 
 impl PeerTls {
-    /// Reads the files and checks that they fit together.
+    /// Loads the files and checks that the key matches the certificate.
     pub(crate) fn load(files: &TlsFiles) -> Result<Self, TlsError> {
         let loaded = RwLock::new(Loaded::from(&Pem::read(files)?, files)?);
         Ok(Self { files: files.clone(), loaded })
     }
 
-    /// Goes on with other certificates for new connections if the files have changed; whether they have.
+    /// Reloads the files for new connections if they changed, and returns whether they did.
     pub(crate) fn reload(&self) -> Result<bool, TlsError> {
         let pem = Pem::read(&self.files)?;
         if pem.digest() == self.loaded().digest {
@@ -95,13 +97,14 @@ impl PeerTls {
         Ok(true)
     }
 
-    /// The server's half of a handshake.
+    /// Performs the server side of a TLS handshake.
     pub(crate) async fn accept(&self, stream: Stream) -> io::Result<Stream> {
         let acceptor = self.loaded().acceptor;
         Ok(Stream::Other(Box::new(acceptor.accept(stream).await?)))
     }
 
-    /// The client's half; the certificate of the other side must name `host`.
+    /// Performs the client side of a TLS handshake. The server's certificate must be valid for
+    /// `host`.
     pub(crate) async fn connect(&self, host: &str, stream: Stream) -> io::Result<Stream> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         let connector = self.loaded().connector;
@@ -113,7 +116,7 @@ impl PeerTls {
     }
 }
 
-/// What the files hold.
+/// The raw contents of the PEM files.
 struct Pem {
     ca: Vec<u8>,
     certificate: Vec<u8>,
@@ -137,12 +140,12 @@ impl Pem {
         hasher.finalize()
     }
 
-    fn authorities(&self) -> Result<Arc<RootCertStore>, String> {
-        let mut authorities = RootCertStore::empty();
+    fn ca_roots(&self) -> Result<Arc<RootCertStore>, String> {
+        let mut ca_roots = RootCertStore::empty();
         let found = CertificateDer::pem_slice_iter(&self.ca).filter_map(Result::ok);
-        match authorities.add_parsable_certificates(found) {
-            (0, _) => Err("the authority file holds no certificate".to_owned()),
-            _ => Ok(Arc::new(authorities)),
+        match ca_roots.add_parsable_certificates(found) {
+            (0, _) => Err("the CA file contains no certificate".to_owned()),
+            _ => Ok(Arc::new(ca_roots)),
         }
     }
 
@@ -163,10 +166,10 @@ impl Loaded {
     }
 
     fn parse(pem: &Pem) -> Result<Self, String> {
-        let authorities = pem.authorities()?;
+        let ca_roots = pem.ca_roots()?;
         let identity = || pem.identity().map_err(|error| error.to_string());
-        let server = server_config(&authorities, identity()?).map_err(|error| describe(&*error))?;
-        let client = client_config(&authorities, identity()?).map_err(|error| describe(&*error))?;
+        let server = server_config(&ca_roots, identity()?).map_err(|error| describe(&*error))?;
+        let client = client_config(&ca_roots, identity()?).map_err(|error| describe(&*error))?;
         Ok(Self {
             digest: pem.digest(),
             acceptor: TlsAcceptor::from(Arc::new(server)),
@@ -179,12 +182,12 @@ type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 type Failure = Box<dyn std::error::Error>;
 
 fn server_config(
-    authorities: &Arc<RootCertStore>,
+    ca_roots: &Arc<RootCertStore>,
     (chain, key): Identity,
 ) -> Result<ServerConfig, Failure> {
     let provider = Arc::new(ring::default_provider());
     let verifier =
-        WebPkiClientVerifier::builder_with_provider(Arc::clone(authorities), Arc::clone(&provider));
+        WebPkiClientVerifier::builder_with_provider(Arc::clone(ca_roots), Arc::clone(&provider));
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(Arc::new(AnyDate(verifier.build()?)))
@@ -194,12 +197,12 @@ fn server_config(
 }
 
 fn client_config(
-    authorities: &Arc<RootCertStore>,
+    ca_roots: &Arc<RootCertStore>,
     (chain, key): Identity,
 ) -> Result<ClientConfig, Failure> {
     let provider = Arc::new(ring::default_provider());
     let verifier =
-        WebPkiServerVerifier::builder_with_provider(Arc::clone(authorities), Arc::clone(&provider));
+        WebPkiServerVerifier::builder_with_provider(Arc::clone(ca_roots), Arc::clone(&provider));
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
@@ -209,7 +212,7 @@ fn client_config(
     Ok(config)
 }
 
-/// The error with all its causes; tonic's own message says only `transport error`.
+/// Formats an error with its chain of causes, because tonic's message is only `transport error`.
 pub(crate) fn describe(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -7,8 +7,8 @@ use openraft::{
 };
 
 openraft::declare_raft_types!(
-    /// The types that this crate gives to openraft. A leader is named by term and replica, so that one
-    /// term can see two leaders in turn: a bare term is no fence.
+    /// The openraft type configuration. A leader is identified by term and replica ID, so two
+    /// successive leaders can share a term, and a term alone is not a fencing token.
     pub(crate) TypeConfig:
         D = Payload,
         R = Answer,
@@ -16,24 +16,24 @@ openraft::declare_raft_types!(
         Node = ReplicaInfo,
 );
 
-/// A position in the log: its leader and its index.
+/// A log position: the ID of the leader that wrote the entry, and its index.
 pub(crate) type LogId = LogIdOf<TypeConfig>;
-/// A leader: term and replica id.
+/// A leader's term and replica ID.
 pub(crate) type LeaderId = LeaderIdOf<TypeConfig>;
-/// A vote cast, or won once committed.
+/// A Raft vote. The vote is committed once a quorum has granted it.
 pub(crate) type Vote = VoteOf<TypeConfig>;
-/// One entry of the log.
+/// A Raft log entry.
 pub(crate) type Entry = EntryOf<TypeConfig>;
-/// What an entry carries.
-pub(crate) type Carried = EntryPayload<Payload, u64, ReplicaInfo>;
-/// Voters and learners.
+/// The payload of a log entry: blank, a proposal or a membership.
+pub(crate) type LogEntryPayload = EntryPayload<Payload, u64, ReplicaInfo>;
+/// The group's voters and learners.
 pub(crate) type Membership = openraft::Membership<u64, ReplicaInfo>;
-/// A membership and the entry that brought it.
+/// A membership and the ID of the log entry that introduced it.
 pub(crate) type StoredMembership = StoredMembershipOf<TypeConfig>;
-/// What a snapshot covers.
+/// The last log ID and the membership that a snapshot covers.
 pub(crate) type SnapshotMeta = SnapshotMetaOf<TypeConfig>;
 
-/// The opaque bytes of a proposal; cloning shares them.
+/// The opaque bytes of a proposal. Clones share the buffer.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Payload(pub(crate) Bytes);
 
@@ -49,7 +49,7 @@ impl fmt::Display for Payload {
     }
 }
 
-/// The opaque bytes that apply answered; empty for entries that carry no proposal.
+/// The state machine's opaque response. It is empty for entries that contain no proposal.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Answer(pub(crate) Bytes);
 
@@ -59,15 +59,15 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// What the membership says about a replica.
+/// A replica's entry in the membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ReplicaInfo {
-    /// The operator's name for it.
+    /// The name that the operator gave the replica.
     pub(crate) name: String,
-    /// Where other replicas reach it, `HOST:PORT`.
+    /// The replica's peer address, as `HOST:PORT`.
     pub(crate) address: String,
-    /// Where clients reach it, `HOST:PORT`.
+    /// The address that clients connect to, as `HOST:PORT`.
     pub(crate) public_address: String,
-    /// The only store that is heard under this replica id, so that a wiped replica cannot vote again.
+    /// The only store ID accepted for this replica ID, so that a wiped replica cannot vote twice.
     pub(crate) store_id: String,
 }

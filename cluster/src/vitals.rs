@@ -5,18 +5,18 @@ use std::{
 
 use navarch_proto::peer;
 
-/// What a replica tells the others of its machine. A figure of 0 is not known.
+/// The disk and certificate health that a replica reports to its peers. A value of 0 means unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vitals {
-    /// What is free on the disk of its data directory.
+    /// The free space on the disk that holds the data directory.
     pub disk_free_bytes: u64,
-    /// The size of that disk.
+    /// The total size of the disk that holds the data directory.
     pub disk_size_bytes: u64,
-    /// When the first of its certificates ends, seconds since the Unix epoch.
+    /// The earliest expiry of the replica's certificates, in seconds since the Unix epoch.
     pub certificate_ends: i64,
 }
 
-/// The figures of this replica, and what the others answered last.
+/// This replica's vitals and the latest vitals reported by each peer.
 #[derive(Debug, Default)]
 pub(crate) struct AllVitals {
     own: Mutex<Option<Vitals>>,
@@ -36,11 +36,11 @@ impl AllVitals {
         self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).copied()
     }
 
-    /// What another replica answered just now. One that does not answer keeps what is known of it.
-    pub(crate) fn remember(&self, id: u64, told: Option<&peer::Vitals>) {
-        if let Some(told) = told {
+    /// Records a peer's vitals. If the peer reported none, its previous values are kept.
+    pub(crate) fn remember(&self, id: u64, reported: Option<&peer::Vitals>) {
+        if let Some(reported) = reported {
             let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
-            others.insert(id, Vitals::from(told));
+            others.insert(id, Vitals::from(reported));
         }
     }
 }
@@ -53,8 +53,8 @@ impl From<Vitals> for peer::Vitals {
 }
 
 impl From<&peer::Vitals> for Vitals {
-    fn from(told: &peer::Vitals) -> Self {
-        let peer::Vitals { disk_free_bytes, disk_size_bytes, certificate_ends } = *told;
+    fn from(reported: &peer::Vitals) -> Self {
+        let peer::Vitals { disk_free_bytes, disk_size_bytes, certificate_ends } = *reported;
         Self { disk_free_bytes, disk_size_bytes, certificate_ends }
     }
 }

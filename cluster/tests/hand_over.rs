@@ -1,4 +1,4 @@
-//! What a new leader sends and answers before it can commit.
+//! Tests a new leader's behavior before its first commit.
 
 mod common;
 
@@ -13,28 +13,28 @@ use std::{
 };
 
 use bytes::Bytes;
-use common::{Live, homes, leader, start_all, within};
+use common::{TestReplica, leader, setups, start_all, within};
 use futures::{FutureExt as _, future::BoxFuture};
 use navarch_cluster::RelayError;
 use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use tokio_util::io::InspectWriter;
 
-/// Entries of the log, and how much each carries, which does not shrink.
+/// The number of log entries, and the size of each entry's incompressible payload.
 const ENTRIES: u64 = 400;
 const ENTRY_BYTES: usize = 8 << 10;
 
-/// Entries proposed together.
-const AT_ONCE: u64 = 20;
+/// The number of concurrent proposals.
+const BATCH_SIZE: u64 = 20;
 
-/// The machine's network, and how much was sent over connections that were opened here.
+/// Wraps the system network and counts the bytes sent on outgoing connections.
 #[derive(Debug)]
-struct Counting {
+struct CountingNetwork {
     network: Arc<dyn Network>,
     sent: Arc<AtomicU64>,
 }
 
-impl Network for Counting {
+impl Network for CountingNetwork {
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<ServerSocket>> {
         self.network.listen(address)
     }
@@ -51,25 +51,23 @@ impl Network for Counting {
     }
 }
 
-/// Without it a new leader would look for what it has in common with each voter in all of the log, eight entries and a round
-/// trip at a time, though the votes have told it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_does_not_search_the_log_for_what_votes_have_told() {
-    let mut homes = homes(&["a", "b", "c"]);
+async fn new_leader_skips_log_search_for_voters_with_matching_logs() {
+    let mut setups = setups(&["a", "b", "c"]);
     let sent = Arc::<AtomicU64>::default();
-    for home in &mut homes {
+    for setup in &mut setups {
         let network = SystemNetwork::shared();
-        home.network = Arc::new(Counting { network, sent: Arc::clone(&sent) });
+        setup.network = Arc::new(CountingNetwork { network, sent: Arc::clone(&sent) });
     }
-    let replicas = start_all(&homes).await;
+    let replicas = start_all(&setups).await;
     let first = leader(&replicas).await;
     let live = &replicas[first];
-    let mut chance = SmallRng::seed_from_u64(1);
-    // All at once would keep a slow machine busy for longer than the leader's lease.
-    for _ in 0..ENTRIES / AT_ONCE {
-        let proposals = (0..AT_ONCE).map(|_| {
-            let payload: Vec<u8> = (0..ENTRY_BYTES).map(|_| chance.random()).collect();
-            live.replica.propose(Bytes::from(payload), live.soon())
+    let mut rng = SmallRng::seed_from_u64(1);
+    // Proposing all entries together would stall a slow machine for longer than the leader's lease.
+    for _ in 0..ENTRIES / BATCH_SIZE {
+        let proposals = (0..BATCH_SIZE).map(|_| {
+            let payload: Vec<u8> = (0..ENTRY_BYTES).map(|_| rng.random()).collect();
+            live.replica.propose(Bytes::from(payload), live.default_deadline())
         });
         for answer in futures::future::join_all(proposals).await {
             answer.unwrap();
@@ -82,48 +80,52 @@ async fn a_new_leader_does_not_search_the_log_for_what_votes_have_told() {
         let target = (leading + 1) % 3;
         let before = sent.load(Ordering::Relaxed);
         let (live, id) = (&replicas[leading], replicas[target].id());
-        assert_eq!(live.replica.transfer_leader(Some(id), live.soon()).await, Ok(id));
+        assert_eq!(live.replica.transfer_leader(Some(id), live.default_deadline()).await, Ok(id));
         assert_eq!(leader(&replicas).await, target);
         replicas[target].write("after").await;
         all_have(&replicas, ENTRIES + turn).await;
         least = least.min((sent.load(Ordering::Relaxed) - before) / ENTRY_BYTES as u64);
     }
-    // Up to eight for each follower, and as many for one whose vote came when the leader led already. By halves it is eight
-    // for each of five steps and each follower: a follower whose vote comes last of all is searched in that way.
-    assert!(least <= 40, "as much as {least} entries was sent");
+    // A follower gets up to eight entries, plus eight if its vote arrived late. A binary search
+    // costs eight entries for each of five steps, and is still needed for a follower whose vote
+    // arrives last.
+    assert!(least <= 40, "at least {least} entries were sent per leadership transfer");
 }
 
-/// Without it a call that a follower relays as soon as it knows the new leader would be refused, and wait for a backoff.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_leader_takes_calls_that_come_before_its_first_quorum() {
-    let homes = homes(&["a", "b", "c"]);
-    let replicas = start_all(&homes).await;
+async fn new_leader_accepts_relayed_calls_before_its_first_quorum_ack() {
+    let setups = setups(&["a", "b", "c"]);
+    let replicas = start_all(&setups).await;
     let mut answered = 0;
     for _ in 0..30 {
         let leading = leader(&replicas).await;
         let (old, new) = (&replicas[leading], &replicas[(leading + 1) % 3]);
         let (mut leadership, id) = (old.replica.leadership(), new.id());
-        let relayed = old.clock.timeout_at(old.soon(), async {
+        let relayed = old.clock.timeout_at(old.default_deadline(), async {
             let term = leadership.wait_for(|now| now.leader == Some(id)).await.unwrap().term;
-            (term, old.replica.relay(Bytes::from("call"), old.soon()).await)
+            (term, old.replica.relay(Bytes::from("call"), old.default_deadline()).await)
         });
-        let transferred = old.replica.transfer_leader(Some(id), old.soon());
-        // A leader refuses a target that it has not heard yet, and on a busy machine an election may come between.
+        let transferred = old.replica.transfer_leader(Some(id), old.default_deadline());
+        // The transfer can fail if the target has not answered a heartbeat yet, or if an election
+        // intervenes.
         let Ok((Ok((term, answer)), _)) = tokio::try_join!(relayed.map(Ok), transferred) else {
             old.clock.sleep(Duration::from_millis(100)).await;
             continue;
         };
         let now = *new.replica.leadership().borrow();
         let still_leads = now.is_elected() && now.term == term;
-        assert!(!still_leads || answer != Err(RelayError::NotLeader), "refused in term {term}");
+        assert!(
+            !still_leads || answer != Err(RelayError::NotLeader),
+            "the leader rejected a relayed call in term {term}"
+        );
         answered += u32::from(answer.is_ok());
     }
-    assert!(answered > 0, "no call was answered");
+    assert!(answered > 0, "no relayed call succeeded");
 }
 
-async fn all_have(replicas: &[Live], entries: u64) {
+async fn all_have(replicas: &[TestReplica], entries: u64) {
     for replica in replicas {
-        within(Duration::from_secs(5), "it lags", async || {
+        within(Duration::from_secs(5), "a replica did not catch up", async || {
             let applied = replica.entries.lock().ok()?.len() as u64;
             (applied == entries).then_some(())
         })

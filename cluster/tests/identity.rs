@@ -1,10 +1,10 @@
-//! Who is not heard: other groups, other stores, other certificates.
+//! Tests that peers with the wrong group, store or certificate are rejected.
 
 mod common;
 
 use std::time::Duration;
 
-use common::{Home, homes, leader, start_all};
+use common::{ReplicaSetup, leader, setups, start_all};
 use navarch_cluster::{InitialReplica, TlsFiles, TlsInitReport, init_tls};
 use navarch_proto::peer::{self, peer_service_client::PeerServiceClient};
 use tonic::{Code, Status};
@@ -31,16 +31,15 @@ fn assert_refused(refused: &Status, case: &str, named: &str) {
     assert!(refused.message().contains(named), "{case}: {refused}");
 }
 
-/// Without it a replica with another store, of another group, or removed, could vote or be told to append.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_the_named_stores_of_this_group_are_heard() {
-    let homes = homes(&["a", "b", "c"]);
-    let replicas = start_all(&homes).await;
+async fn peer_messages_with_wrong_group_replica_or_store_are_rejected() {
+    let setups = setups(&["a", "b", "c"]);
+    let replicas = start_all(&setups).await;
     leader(&replicas).await;
     let a = replicas[0].replica.status();
     let b = replicas[1].replica.status();
     let cluster = a.cluster_id.clone().unwrap();
-    let address = format!("http://{}", homes[0].address);
+    let address = format!("http://{}", setups[0].address);
     let mut client = PeerServiceClient::connect(address).await.unwrap();
     let to_a = (1, a.store_id.as_str());
     let cases = [
@@ -69,20 +68,19 @@ async fn only_the_named_stores_of_this_group_are_heard() {
     }
     let nameless = client.vote(peer::VoteCall::default()).await.unwrap_err();
     assert_eq!(nameless.code(), Code::InvalidArgument);
-    // None of it moved the group.
+    // None of the rejected votes changed the group's term.
     assert!(replicas[0].replica.status().term < 1_000);
 }
 
-/// Without it an invitation to another group could take a replica out of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_belongs_to_one_group_for_ever() {
-    let home = Home::new("solo");
-    let mut config = home.config();
+async fn replica_declines_invitations_for_another_group_or_store() {
+    let setup = ReplicaSetup::new("solo");
+    let mut config = setup.config();
     config.bootstrap = true;
-    let solo = home.start_with(config).await.unwrap();
+    let solo = setup.start_with(config).await.unwrap();
     leader(std::slice::from_ref(&solo)).await;
     let status = solo.replica.status();
-    let address = format!("http://{}", home.address);
+    let address = format!("http://{}", setup.address);
     let mut client = PeerServiceClient::connect(address).await.unwrap();
     let invitation = |cluster_id: &str, store_id: &str| peer::JoinRequest {
         cluster_id: cluster_id.to_owned(),
@@ -97,8 +95,8 @@ async fn a_replica_belongs_to_one_group_for_ever() {
     assert!(mistaken.message().contains("other-store"), "{mistaken}");
 }
 
-fn host_of(home: &Home) -> String {
-    let (host, _port) = home.address.rsplit_once(':').unwrap_or_default();
+fn host_of(setup: &ReplicaSetup) -> String {
+    let (host, _port) = setup.address.rsplit_once(':').unwrap_or_default();
     host.to_owned()
 }
 
@@ -107,34 +105,37 @@ fn files(report: TlsInitReport) -> Vec<TlsFiles> {
     replicas.map(|(_, files)| files).collect()
 }
 
-/// `stranger`, told to form a group with `member`, never hears from it.
-async fn assert_not_answered(stranger: &Home, member: &Home, tls: Option<TlsFiles>) {
+/// Asserts that `stranger` cannot connect to `member` when it tries to form a group with it.
+async fn assert_not_answered(
+    stranger: &ReplicaSetup,
+    member: &ReplicaSetup,
+    tls: Option<TlsFiles>,
+) {
     let mut config = stranger.config();
     config.initial_replicas = [member, stranger]
-        .map(|home| InitialReplica { name: home.name.clone(), address: home.address.clone() })
+        .map(|setup| InitialReplica { name: setup.name.clone(), address: setup.address.clone() })
         .into();
     config.tls = tls;
     config.bootstrap = true;
     config.timings.bootstrap_wait = Duration::from_millis(300);
     let refused = match stranger.start_with(config).await {
-        Ok(_) => panic!("a stranger was answered"),
+        Ok(_) => panic!("a replica without a valid certificate reached a member"),
         Err(error) => error.to_string(),
     };
-    assert!(refused.contains("does not answer"), "{refused}");
+    assert!(refused.contains("is unreachable"), "{refused}");
 }
 
-/// Without it anyone on the network could speak as a replica.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_certificates_of_one_authority_make_a_group() {
+async fn peers_need_a_certificate_from_the_groups_ca() {
     let dir = tempfile::tempdir().unwrap();
-    let homes = homes(&["a", "b", "c"]);
-    let hosts: Vec<String> = homes.iter().map(host_of).collect();
+    let setups = setups(&["a", "b", "c"]);
+    let hosts: Vec<String> = setups.iter().map(host_of).collect();
     let good = files(init_tls(&dir.path().join("good"), &hosts).unwrap());
     let mut replicas = Vec::new();
-    for (home, files) in homes.iter().zip(&good) {
-        let mut config = home.config();
+    for (setup, files) in setups.iter().zip(&good) {
+        let mut config = setup.config();
         config.tls = Some(files.clone());
-        replicas.push(home.start_with(config).await.unwrap());
+        replicas.push(setup.start_with(config).await.unwrap());
     }
     let first = leader(&replicas).await;
     replicas[first].write("one").await;
@@ -142,11 +143,11 @@ async fn only_certificates_of_one_authority_make_a_group() {
         assert_eq!(live.read().await, ["one"]);
     }
 
-    // A stranger with a certificate of another authority, and one with none.
-    let stranger = Home::new("stranger");
+    // A replica is rejected if its certificate is from another CA, or if it has none.
+    let stranger = ReplicaSetup::new("stranger");
     let bad = init_tls(&dir.path().join("bad"), &[host_of(&stranger)]).unwrap();
     for tls in [Some(files(bad).remove(0)), None] {
-        assert_not_answered(&stranger, &homes[0], tls).await;
+        assert_not_answered(&stranger, &setups[0], tls).await;
     }
     assert_eq!(replicas[first].replica.status().replicas.len(), 3);
 }

@@ -1,4 +1,4 @@
-//! Writers that go on while leaders are killed.
+//! Tests concurrent writes while leaders are killed.
 
 #![allow(clippy::unwrap_used, reason = "a poisoned lock fails the test anyway")]
 
@@ -14,35 +14,34 @@ use std::{
 };
 
 use bytes::Bytes;
-use common::{Live, homes, start_all, within};
+use common::{TestReplica, setups, start_all, within};
 use navarch_cluster::{ProposeError, ReadError, Replica};
 use navarch_host::Clock;
 
 const KILLS: usize = 5;
 const WRITERS: usize = 4;
 
-/// The replicas as clients find them, each in its place; a killed one is missing until it is back.
-type Places = Arc<Mutex<Vec<Option<Replica>>>>;
+/// The replica handles that writers use. A slot is empty from a kill until the restart.
+type Slots = Arc<Mutex<Vec<Option<Replica>>>>;
 
-/// Without it an acknowledged write could be lost or applied twice by a failover, or a read miss one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_acknowledged_write_is_lost_or_doubled_by_kills() {
-    let homes = homes(&["a", "b", "c"]);
-    let mut replicas = start_all(&homes).await;
-    let places: Places =
+async fn leader_kills_never_lose_or_duplicate_acknowledged_writes() {
+    let setups = setups(&["a", "b", "c"]);
+    let mut replicas = start_all(&setups).await;
+    let slots: Slots =
         Arc::new(Mutex::new(replicas.iter().map(|live| Some(live.replica.clone())).collect()));
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (0..WRITERS)
-        .map(|writer| tokio::spawn(write(writer, Arc::clone(&places), Arc::clone(&done))))
+        .map(|writer| tokio::spawn(write(writer, Arc::clone(&slots), Arc::clone(&done))))
         .collect();
     let clock = Clock::system();
     for _ in 0..KILLS {
         let first = common::leader(&replicas).await;
         clock.sleep(Duration::from_millis(300)).await;
-        places.lock().unwrap()[first] = None;
+        slots.lock().unwrap()[first] = None;
         replicas.remove(first).kill();
-        let back = homes[first].start().await;
-        places.lock().unwrap()[first] = Some(back.replica.clone());
+        let back = setups[first].start().await;
+        slots.lock().unwrap()[first] = Some(back.replica.clone());
         replicas.insert(first, back);
     }
     common::leader(&replicas).await;
@@ -52,21 +51,21 @@ async fn no_acknowledged_write_is_lost_or_doubled_by_kills() {
     for writer in writers {
         acknowledged.extend(writer.await.unwrap());
     }
-    assert!(acknowledged.len() > 50, "only {} writes", acknowledged.len());
+    assert!(acknowledged.len() > 50, "only {} writes were acknowledged", acknowledged.len());
     for live in &replicas {
-        assert_holds(live, &acknowledged).await;
+        assert_applied_once(live, &acknowledged).await;
     }
 }
 
-/// Writes payloads that never repeat, to whoever leads: those that were acknowledged.
-async fn write(writer: usize, places: Places, done: Arc<AtomicBool>) -> Vec<String> {
+/// Writes unique payloads to the current leader until `done`, and returns the acknowledged ones.
+async fn write(writer: usize, slots: Slots, done: Arc<AtomicBool>) -> Vec<String> {
     let clock = Clock::system();
     let mut acknowledged = Vec::new();
     let mut number = 0;
-    let mut place = 0;
+    let mut slot = 0;
     while !done.load(Ordering::Relaxed) {
-        let Some(replica) = places.lock().unwrap()[place].clone() else {
-            place = (place + 1) % 3;
+        let Some(replica) = slots.lock().unwrap()[slot].clone() else {
+            slot = (slot + 1) % 3;
             clock.sleep(Duration::from_millis(10)).await;
             continue;
         };
@@ -77,13 +76,13 @@ async fn write(writer: usize, places: Places, done: Arc<AtomicBool>) -> Vec<Stri
                 acknowledged.push(payload);
                 number += 1;
             }
-            // It may have been applied: never sent again.
+            // The payload may have been applied, so it is not retried.
             Err(ProposeError::Unknown { .. }) => {
                 number += 1;
-                place = (place + 1) % 3;
+                slot = (slot + 1) % 3;
             }
             Err(_) => {
-                place = (place + 1) % 3;
+                slot = (slot + 1) % 3;
                 clock.sleep(Duration::from_millis(10)).await;
             }
         }
@@ -91,9 +90,9 @@ async fn write(writer: usize, places: Places, done: Arc<AtomicBool>) -> Vec<Stri
     acknowledged
 }
 
-async fn assert_holds(live: &Live, acknowledged: &[String]) {
-    within(Duration::from_secs(10), "no up-to-date read", async || {
-        let read: Result<u64, ReadError> = live.replica.read_index(live.soon()).await;
+async fn assert_applied_once(live: &TestReplica, acknowledged: &[String]) {
+    within(Duration::from_secs(10), "no linearizable read succeeded", async || {
+        let read: Result<u64, ReadError> = live.replica.read_index(live.default_deadline()).await;
         read.ok()
     })
     .await;

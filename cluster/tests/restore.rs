@@ -1,4 +1,4 @@
-//! Snapshots for people: from a running group to a file, and from the file to a group that the old one never hears.
+//! Tests exporting a snapshot from a running group and restoring it into a separate new group.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -6,7 +6,7 @@ mod common;
 
 use std::{fs, path::Path, time::Duration};
 
-use common::{Home, Journal, homes, leader, start_all, wipe, within};
+use common::{PayloadLog, ReplicaSetup, leader, setups, start_all, wipe, within};
 use futures::StreamExt as _;
 use navarch_cluster::{
     ExportError, RestoreError, SavedSnapshot, SavedSnapshotError, StateMachine as _, probe_peers,
@@ -14,8 +14,8 @@ use navarch_cluster::{
 };
 use navarch_host::Clock;
 
-async fn export(live: &common::Live, path: &Path) {
-    let chunks = live.replica.export_snapshot(live.soon()).await.unwrap();
+async fn export(live: &common::TestReplica, path: &Path) {
+    let chunks = live.replica.export_snapshot(live.default_deadline()).await.unwrap();
     let mut chunks = std::pin::pin!(chunks);
     let mut bytes = Vec::new();
     while let Some(chunk) = chunks.next().await {
@@ -26,18 +26,17 @@ async fn export(live: &common::Live, path: &Path) {
     fs::write(path, bytes).unwrap();
 }
 
-fn restore_to(home: &Home, saved: &SavedSnapshot) -> Result<String, RestoreError> {
-    let mut machine = Journal::default();
+fn restore_to(setup: &ReplicaSetup, saved: &SavedSnapshot) -> Result<String, RestoreError> {
+    let mut machine = PayloadLog::default();
     let last_index = saved.info().last_index;
     machine.install(last_index, &mut saved.image().unwrap()).unwrap();
-    restore(&home.config(), last_index, machine.image().as_ref())
+    restore(&setup.config(), last_index, machine.image().as_ref())
 }
 
-/// Without it a group that lost its majority would be lost for good, or its old replicas would vote in the new one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_one_goes_on_from_a_saved_snapshot() {
-    let homes = homes(&["a", "b", "c"]);
-    let mut replicas = start_all(&homes).await;
+async fn exported_snapshot_restores_into_an_independent_group() {
+    let setups = setups(&["a", "b", "c"]);
+    let mut replicas = start_all(&setups).await;
     let first = leader(&replicas).await;
     replicas[first].write("one").await;
     replicas[first].write("two").await;
@@ -47,8 +46,8 @@ async fn a_group_of_one_goes_on_from_a_saved_snapshot() {
     let path = kept.path().join("saved");
     export(&replicas[follower], &path).await;
     let old_group = replicas[first].replica.status().cluster_id.unwrap();
-    let left_over = fs::read_dir(homes[follower].dir.path().join("snapshots")).unwrap().count();
-    assert_eq!(left_over, 0, "the replica keeps nothing of it");
+    let left_over = fs::read_dir(setups[follower].dir.path().join("snapshots")).unwrap().count();
+    assert_eq!(left_over, 0, "the export must leave no file on the replica");
 
     let saved = SavedSnapshot::open(&path).unwrap();
     let info = saved.info();
@@ -57,13 +56,13 @@ async fn a_group_of_one_goes_on_from_a_saved_snapshot() {
     assert_eq!(names, [("a", true), ("b", true), ("c", true)]);
     assert!(info.last_index >= 3 && info.last_term > 0, "{info:?}");
 
-    // One of the old group stays and has to be told apart.
+    // The other two replicas keep running, so the old and new groups must stay separate.
     replicas.remove(0).kill();
-    let refused = restore_to(&homes[0], &saved).unwrap_err();
+    let refused = restore_to(&setups[0], &saved).unwrap_err();
     assert!(matches!(refused, RestoreError::NotEmpty { .. }), "{refused}");
-    wipe(homes[0].dir.path());
-    let new_group = restore_to(&homes[0], &saved).unwrap();
-    let restored = homes[0].start().await;
+    wipe(setups[0].dir.path());
+    let new_group = restore_to(&setups[0], &saved).unwrap();
+    let restored = setups[0].start().await;
     assert_eq!(restored.read().await, ["one", "two"]);
     let index = restored.write("three").await;
     assert!(index > info.last_index, "{index}");
@@ -75,14 +74,18 @@ async fn a_group_of_one_goes_on_from_a_saved_snapshot() {
     replicas[second].write("elsewhere").await;
     assert_eq!(restored.read().await, ["one", "two", "three"]);
 
-    // The others come as new replicas, and the restored one comes back from its own log.
-    let joins = Home::new("d");
+    // A new replica can join the restored group, and the restored replica survives a restart.
+    let joins = ReplicaSetup::new("d");
     let joined = joins.start().await;
-    let id = restored.replica.add_learner("d", &joins.address, restored.soon()).await.unwrap();
-    restored.replica.promote(id, restored.soon()).await.unwrap();
+    let id = restored
+        .replica
+        .add_learner("d", &joins.address, restored.default_deadline())
+        .await
+        .unwrap();
+    restored.replica.promote(id, restored.default_deadline()).await.unwrap();
     assert_eq!(joined.read().await, ["one", "two", "three"]);
     restored.kill();
-    let restored = homes[0].start().await;
+    let restored = setups[0].start().await;
     within(Duration::from_secs(10), "no leader", async || {
         restored.replica.leadership().borrow().leader
     })
@@ -90,23 +93,22 @@ async fn a_group_of_one_goes_on_from_a_saved_snapshot() {
     assert_eq!(restored.read().await, ["one", "two", "three"]);
 }
 
-/// Without it a person would not be told that the old group is still there, or would restore over half a file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_answers_is_named_and_bad_files_are_refused() {
-    let homes = homes(&["a"]);
-    let replicas = start_all(&homes).await;
+async fn probe_identifies_replicas_and_damaged_snapshot_files_are_rejected() {
+    let setups = setups(&["a"]);
+    let replicas = start_all(&setups).await;
     leader(&replicas).await;
     replicas[0].write("one").await;
-    let waiting = Home::new("b");
+    let waiting = ReplicaSetup::new("b");
     let waits = waiting.start().await;
-    let unformed = waits.replica.export_snapshot(waits.soon()).await.err().unwrap();
+    let unformed = waits.replica.export_snapshot(waits.default_deadline()).await.err().unwrap();
     assert!(matches!(unformed, ExportError::NotFormed), "{unformed}");
-    let silent = Home::new("c");
-    let addresses = [&homes[0], &waiting, &silent].map(|home| home.address.clone());
+    let silent = ReplicaSetup::new("c");
+    let addresses = [&setups[0], &waiting, &silent].map(|setup| setup.address.clone());
     let limit = Duration::from_secs(5);
-    let heard = probe_peers(&addresses, None, &Clock::system(), limit).await.unwrap();
+    let probes = probe_peers(&addresses, None, &Clock::system(), limit).await.unwrap();
     let group = replicas[0].replica.status().cluster_id;
-    let answers: Vec<_> = heard.into_iter().map(|one| one.answer.ok()).collect();
+    let answers: Vec<_> = probes.into_iter().map(|one| one.answer.ok()).collect();
     let known = |at: usize| answers[at].clone().map(|one| (one.name, one.group_id));
     assert_eq!(known(0), Some(("a".to_owned(), group)));
     assert_eq!(known(1), Some(("b".to_owned(), None)));
@@ -116,14 +118,14 @@ async fn whoever_answers_is_named_and_bad_files_are_refused() {
     let path = kept.path().join("saved");
     export(&replicas[0], &path).await;
     let whole = fs::read(&path).unwrap();
-    for place in (0..whole.len()).step_by(3) {
+    for offset in (0..whole.len()).step_by(3) {
         let mut bytes = whole.clone();
-        bytes[place] ^= 0x10;
+        bytes[offset] ^= 0x10;
         fs::write(&path, bytes).unwrap();
         let error = SavedSnapshot::open(&path).unwrap_err();
         let foreign = matches!(error, SavedSnapshotError::Foreign { .. });
         let damaged = matches!(error, SavedSnapshotError::Damaged { .. });
-        assert!(if place < 8 { foreign } else { damaged }, "{place}: {error}");
+        assert!(if offset < 8 { foreign } else { damaged }, "{offset}: {error}");
     }
     for length in [3, 20, 60, whole.len() - 1] {
         fs::write(&path, &whole[..length]).unwrap();

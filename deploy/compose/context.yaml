@@ -1,2 +1,2 @@
-# What every command in these containers takes for granted.
+# Default options for every `navarch` command in these containers.
 ca_file: /etc/navarch/tls/ca.pem

@@ -1,4 +1,4 @@
-# Replica r1 of compose.yaml. The three files differ in the replica's own name alone.
+# Replica r1 of compose.yaml. The three files differ only in the replica name.
 cluster:
   replica: r1
   data_dir: /var/lib/navarch

@@ -1,4 +1,4 @@
-# Replica r3 of compose.yaml. The three files differ in the replica's own name alone.
+# Replica r3 of compose.yaml. The three files differ only in the replica name.
 cluster:
   replica: r3
   data_dir: /var/lib/navarch

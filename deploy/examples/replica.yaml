@@ -1,5 +1,5 @@
-# One of three replicas on machines of their own: the same file on all three but for `replica`,
-# `advertise_address` and the replica's own certificate. `navarch tls init` makes the certificates and `join.key`.
+# One of three replicas on separate machines. The three files differ only in `replica`,
+# `advertise_address` and the certificate. `navarch tls init` creates the certificates and `join.key`.
 
 cluster:
   replica: r1

@@ -1,4 +1,4 @@
-# Two pools on the fake provider, scaled by how busy their GPUs are.
+# Two pools on the fake provider, autoscaled on GPU utilization.
 #
 #   navarch config validate deploy/examples/two-pools.yaml
 #   navarch dev --config deploy/examples/two-pools.yaml

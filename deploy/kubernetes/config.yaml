@@ -1,6 +1,6 @@
-# What each replica is told, and what every `navarch` command in its container takes for granted. A StatefulSet has one
-# template for all pods, so each pod picks its file by its own name. The files differ in that name alone; providers,
-# pools and settings become the fleet's state with the first start, and `navarch apply` changes them from then on.
+# Configuration of each replica, and default options for `navarch` commands in its container. A StatefulSet has one
+# template for all Pods, so each Pod selects its file by Pod name. The files differ only in that name. Providers, pools
+# and settings are stored in the fleet state at first start; use `navarch apply` to change them afterwards.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# A replica asks nothing of Kubernetes.
+# Replicas need no access to the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -6,7 +6,7 @@ metadata:
   labels: {app.kubernetes.io/name: navarch}
 automountServiceAccountToken: false
 ---
-# Two of three must stay: drains of machines and updates take one replica at a time.
+# A majority must stay available, so node drains and updates may evict only one replica at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -17,8 +17,8 @@ spec:
   selector:
     matchLabels: {app.kubernetes.io/name: navarch}
 ---
-# Only replicas reach the peer port, which asks for their certificates besides. The public port is everybody's, who
-# then needs a token; name those who may reach it here if you can. What replicas call, clouds above all, is left open.
+# Only replicas may reach the peer port, which also requires a client certificate. The public port is open to all
+# sources and requires a token; restrict the sources here if you can. Egress, mainly to cloud APIs, is unrestricted.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,5 +1,5 @@
-# The rights that Navarch needs in a cluster whose work it manages: see nodes and Pods, cordon and drain nodes, and delete a
-# node after its machine. Apply this file in each such cluster. Navarch itself may run elsewhere:
+# RBAC permissions for a cluster whose nodes Navarch manages: list nodes and Pods, cordon and drain nodes, and delete a
+# node after its machine is terminated. Apply this file in each such cluster. Navarch itself may run elsewhere:
 #
 #     kubectl apply -f deploy/kubernetes/scheduler.yaml
 #
@@ -20,11 +20,11 @@ metadata:
   name: navarch-scheduler
   labels: {app.kubernetes.io/name: navarch}
 rules:
-  # `patch` sets the taint that cordons a node. `delete` removes a node after its machine.
+  # `patch` sets the taint that cordons a node. `delete` removes a node after its machine is terminated.
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, patch, delete]}
-  # For the condition NavarchHealthy.
+  # Required to set the NavarchHealthy condition.
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
-  # After the deadline of a drain, `delete` ends Pods that a disruption budget keeps. Without it, they hold up the drain.
+  # After the drain deadline, `delete` removes Pods that a PodDisruptionBudget protects and that would block the drain.
   - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
 ---

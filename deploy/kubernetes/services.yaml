@@ -1,4 +1,4 @@
-# Where clients and agents call: any replica that can give an up-to-date answer takes any call.
+# Endpoint for clients and agents. Any ready replica can serve any request.
 apiVersion: v1
 kind: Service
 metadata:
@@ -9,7 +9,7 @@ spec:
   ports:
     - {name: public, port: 50051, targetPort: public}
 ---
-# The replicas' own names. They must be known before a replica is ready: it is ready only once it has found the others.
+# DNS names of the replicas. They must resolve early, because a replica becomes ready only after it reaches its peers.
 apiVersion: v1
 kind: Service
 metadata:

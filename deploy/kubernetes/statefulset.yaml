@@ -1,4 +1,4 @@
-# Three replicas, each with a name and a disk of its own.
+# Three replicas, each with a stable name and a persistent volume.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,12 +7,12 @@ metadata:
 spec:
   serviceName: navarch-peers
   replicas: 3
-  # A group forms once all initial replicas see each other: none of them may wait for another to be ready.
+  # The group forms only when all initial replicas can reach each other, so the Pods must start in parallel.
   podManagementPolicy: Parallel
-  # One replica at a time, and the next one only after this one has been ready for a while.
+  # Updates replace one replica at a time, and wait until it has been ready for `minReadySeconds`.
   updateStrategy: {type: RollingUpdate}
   minReadySeconds: 10
-  # A disk outlives its pod: a replica without its log is a new one, which somebody must admit.
+  # Volumes are retained, because a replica that loses its log must be added to the group again by an operator.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   selector:
     matchLabels: {app.kubernetes.io/name: navarch}
@@ -28,7 +28,7 @@ spec:
       serviceAccountName: navarch
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # A leader hands over within two seconds; calls in flight are answered.
+      # The leader transfers leadership within two seconds, and in-flight requests complete.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -51,7 +51,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: navarch}
       containers:
         - name: navarch
-          image: navarch:dev    # the one that you pushed, by version
+          image: navarch:dev    # replace with the versioned image that you pushed
           args: [server, --config, "/etc/navarch/$(POD_NAME).yaml"]
           env:
             - name: POD_NAME
@@ -65,8 +65,8 @@ spec:
           ports:
             - {name: public, containerPort: 50051}
             - {name: peers, containerPort: 50052}
-          # /healthz: the process serves; it does so before there is a group. /readyz: it gives up-to-date answers, so
-          # that without a majority no replica is ready, and none is killed for it.
+          # /healthz succeeds once the process is serving, even before the group forms. /readyz succeeds only if the
+          # replica can serve up-to-date reads. Without a quorum, replicas become unready but are not restarted.
           startupProbe:
             httpGet: {path: /healthz, port: public, scheme: HTTPS}
             periodSeconds: 2
@@ -81,7 +81,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # A replica takes up to 3 KB a node (docs/benchmarks.md).
+          # A replica uses up to 3 KB of memory per node (docs/benchmarks.md).
           resources:
             requests: {cpu: 500m, memory: 1Gi}
             limits: {memory: 4Gi}
@@ -104,6 +104,6 @@ spec:
         labels: {app.kubernetes.io/name: navarch}
       spec:
         accessModes: [ReadWriteOnce]
-        # Writes wait for its syncs: take a class of local or provisioned disks.
+        # Every write waits for a disk sync, so use a storage class with local disks or provisioned IOPS.
         resources:
           requests: {storage: 10Gi}

@@ -1,33 +1,33 @@
-# Alerts for Prometheus on what Navarch exports. docs/monitoring.md says how to load them.
+# Prometheus alerting rules for Navarch. docs/monitoring.md explains how to load them.
 #
-#   severity: critical   wakes a person
-#   severity: warning    waits for the morning
+#   severity: critical   page the on-call operator
+#   severity: warning    can wait until working hours
 #
-# One sick node alerts nobody, because replacing it is Navarch's job. Scrape each group of replicas under a `job` of its
-# own. `runbook_url` is relative to the root of the repository.
+# A single unhealthy node raises no alert, because Navarch replaces it. Scrape each group of replicas under a separate
+# `job`. `runbook_url` is relative to the root of the repository.
 groups:
   - name: navarch-critical
     rules:
       - alert: NoLeader
-        # The replicas of the last day are remembered, because a group that is gone altogether has no series.
+        # The query covers the last day, because a group whose replicas are all down exports no series.
         expr: >-
           count by (job) (last_over_time(navarch_leader[1d])) unless sum by (job) (navarch_leader) > 0
           or absent(last_over_time(navarch_leader[1d]))
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No replica leads, so nothing can be written, bought or replaced
+          summary: The group has no leader, so writes, launches and replacements are blocked
           runbook_url: docs/runbook.md#the-majority-is-lost
 
       - alert: ManyNodesFail
-        # An operator who overrides a breaker knows of it.
+        # Overridden breakers are excluded, because an operator already knows about them.
         expr: >-
           max by (job, scope, name) (navarch_breaker_open{scope=~"fleet|pool"}) == 1
           unless max by (job, scope, name) (navarch_breaker_overridden) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: Many nodes fail at once, so replacements are stopped ({{ $labels.scope }}{{ with $labels.name }} {{ . }}{{ end }})
+          summary: Many nodes are failing; replacements are suspended ({{ $labels.scope }}{{ with $labels.name }} {{ . }}{{ end }})
           runbook_url: docs/runbook.md#many-nodes-fail
 
       - alert: CertificateEndsNow
@@ -35,7 +35,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: A certificate of the {{ $labels.port }} port ends in less than 2 days
+          summary: A certificate of the {{ $labels.port }} port expires in less than 2 days
           runbook_url: docs/runbook.md#change-the-certificates
 
   - name: navarch-warning
@@ -45,11 +45,11 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: A certificate of the {{ $labels.port }} port ends in less than 14 days
+          summary: A certificate of the {{ $labels.port }} port expires in less than 14 days
           runbook_url: docs/runbook.md#change-the-certificates
 
       - alert: NoBackup
-        # The second half is a group that has been there for two days and never had a backup.
+        # The second clause matches a group that has existed for two days without any backup.
         expr: >-
           time() - max by (job) (navarch_last_backup_timestamp_seconds) > 2 * 86400
           or count by (job) (navarch_raft_term) and count by (job) (navarch_raft_term offset 2d)
@@ -69,15 +69,15 @@ groups:
           runbook_url: docs/runbook.md#a-pool-cannot-grow
 
       - alert: ProviderRefuses
-        # Calls are refused for their credentials about once a minute. Orders above a quota are repeated after up to
-        # 30 minutes.
+        # Calls with rejected credentials are retried about once a minute. Launch requests over quota are retried after
+        # up to 30 minutes.
         expr: >-
           sum by (job, provider, result) (increase(navarch_provider_calls_total{result="unauthorized"}[10m])) > 0
           or sum by (job, provider, result) (increase(navarch_provider_calls_total{result="quota"}[1h])) >= 2
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Provider {{ $labels.provider }} refuses calls ({{ $labels.result }})
+          summary: Provider {{ $labels.provider }} is rejecting calls ({{ $labels.result }})
           runbook_url: docs/runbook.md#a-provider-refuses
 
       - alert: ReplicaMissing
@@ -116,7 +116,7 @@ groups:
           runbook_url: docs/runbook.md#a-disk-is-slow
 
       - alert: ManyLeaders
-        # A rolling upgrade makes three.
+        # A rolling upgrade causes three leader changes.
         expr: changes(max by (job) (navarch_session)[15m:15s]) > 4
         labels: {severity: warning}
         annotations:
@@ -128,7 +128,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: Controller {{ $labels.controller }} has failed for 30 minutes
+          summary: Controller {{ $labels.controller }} has been failing for 30 minutes
           runbook_url: docs/runbook.md#a-controller-fails
 
       - alert: PolicyUnusable
@@ -137,4 +137,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A replica cannot load the health policy, so GPU events only make nodes degraded
-          runbook_url: docs/health-policy.md#rules-on-trial-and-rules-that-fail
+          runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules

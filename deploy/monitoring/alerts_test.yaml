@@ -1,12 +1,12 @@
 # Tests of alerts.yaml: `promtool test rules deploy/monitoring/alerts_test.yaml`.
 #
-# The time of a test begins at 0, the Unix epoch. `_` is a failed scrape. `ALERTS` has every alert that fires.
+# Each test starts at time 0, the Unix epoch. `_` is a failed scrape. `ALERTS` contains every firing alert.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  # Without it every upgrade would wake somebody. Each replica is away for 90 s, r1 first; r2, r3 and r1 lead in turn.
-  - name: a rolling upgrade is silent
+  # Each replica is down for 90 s, starting with r1. Leadership moves to r2, r3 and back to r1.
+  - name: a rolling upgrade raises no alert
     interval: 15s
     input_series:
       - {series: 'navarch_leader{job="navarch",instance="r1"}', values: '1x20 stale _x5 0x26 1x200'}
@@ -34,13 +34,13 @@ tests:
       - {series: 'navarch_last_backup_timestamp_seconds{job="navarch",instance="r1"}', values: '0x20 stale _x5 0x227'}
       - {series: 'navarch_provider_calls_total{job="navarch",instance="r1",provider="rack",result="ok"}', values: '0+5x20 stale _x5 0+5x227'}
     promql_expr_test:
-      # The upgrade as it is meant: three leaders, and never fewer than two replicas.
+      # Verify the test data: three leader changes, and never fewer than two replicas.
       - {expr: 'changes(max(navarch_session)[1h:15s])', eval_time: 1h, exp_samples: [{labels: '{}', value: 3}]}
       - {expr: 'min_over_time(count(navarch_raft_term)[1h:15s])', eval_time: 1h, exp_samples: [{labels: '{}', value: 2}]}
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 1h, exp_samples: []}
 
-  # Without it each election would wake somebody. Nobody leads for a minute.
-  - name: a change of leader is silent
+  # The group has no leader for one minute.
+  - name: a change of leader raises no alert
     interval: 15s
     input_series:
       - {series: 'navarch_leader{job="navarch",instance="r1"}', values: '1x20 0x100'}
@@ -50,7 +50,7 @@ tests:
       - {expr: 'sum(navarch_leader)', eval_time: 5m30s, exp_samples: [{labels: '{}', value: 0}]}
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[30m])', eval_time: 30m, exp_samples: []}
 
-  # Without it a group that is gone altogether, and so has no series, would be silent. Another group does not hide it.
+  # A group that is completely down exports no series. A second, healthy group must not mask the alert.
   - name: all replicas are gone
     interval: 1m
     input_series:
@@ -66,7 +66,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: navarch}
             exp_annotations: &no_leader
-              summary: No replica leads, so nothing can be written, bought or replaced
+              summary: The group has no leader, so writes, launches and replacements are blocked
               runbook_url: docs/runbook.md#the-majority-is-lost
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -91,7 +91,7 @@ tests:
         eval_time: 6m
         exp_alerts: [{exp_labels: {severity: critical}, exp_annotations: *no_leader}]
 
-  # One sick node opens no breaker, and an open one of a zone alone wakes nobody.
+  # Zone breakers and overridden breakers do not raise the alert.
   - name: many nodes fail
     interval: 1m
     input_series:
@@ -108,15 +108,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: navarch, scope: pool, name: training}
             exp_annotations:
-              summary: Many nodes fail at once, so replacements are stopped (pool training)
+              summary: Many nodes are failing; replacements are suspended (pool training)
               runbook_url: docs/runbook.md#many-nodes-fail
           - exp_labels: {severity: critical, job: cut-off, scope: fleet}
             exp_annotations:
-              summary: Many nodes fail at once, so replacements are stopped (fleet)
+              summary: Many nodes are failing; replacements are suspended (fleet)
               runbook_url: docs/runbook.md#many-nodes-fail
 
-  # 90, 13 and 1 days are left.
-  - name: certificates end
+  # The certificates expire in 90 days, 13 days and 1 day.
+  - name: certificates are about to expire
     interval: 1m
     input_series:
       - {series: 'navarch_certificate_expiry_timestamp_seconds{job="good",instance="r1",port="api"}', values: '7776000x100'}
@@ -131,21 +131,21 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: navarch, port: peer}
             exp_annotations:
-              summary: A certificate of the peer port ends in less than 2 days
+              summary: A certificate of the peer port expires in less than 2 days
               runbook_url: docs/runbook.md#change-the-certificates
       - alertname: CertificateEnds
         eval_time: 61m
         exp_alerts:
           - exp_labels: {severity: warning, job: navarch, port: api}
             exp_annotations:
-              summary: A certificate of the api port ends in less than 14 days
+              summary: A certificate of the api port expires in less than 14 days
               runbook_url: docs/runbook.md#change-the-certificates
           - exp_labels: {severity: warning, job: navarch, port: peer}
             exp_annotations:
-              summary: A certificate of the peer port ends in less than 14 days
+              summary: A certificate of the peer port expires in less than 14 days
               runbook_url: docs/runbook.md#change-the-certificates
 
-  # `old` has its last backup from three days before; `never` has none, which counts once it is two days old.
+  # The last backup of `old` is three days old. `never` has no backup, which raises the alert after two days.
   - name: there is no backup
     interval: 5m
     input_series:
@@ -184,8 +184,8 @@ tests:
               summary: Pool training has fewer machines than its target of 8
               runbook_url: docs/runbook.md#a-pool-cannot-grow
 
-  # `full` refuses an order every half an hour. `once` refused one call, and `busy` has no capacity, which is no refusal.
-  - name: a provider refuses
+  # `full` rejects a launch every 30 minutes. `once` rejected one call. `busy` has no capacity, which raises no alert.
+  - name: a provider rejects calls
     interval: 1m
     input_series:
       - {series: 'navarch_provider_calls_total{job="navarch",instance="r1",provider="rack",result="unauthorized"}', values: '0+1x200'}
@@ -201,11 +201,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: navarch, provider: rack, result: unauthorized}
             exp_annotations:
-              summary: Provider rack refuses calls (unauthorized)
+              summary: Provider rack is rejecting calls (unauthorized)
               runbook_url: docs/runbook.md#a-provider-refuses
           - exp_labels: {severity: warning, job: navarch, provider: full, result: quota}
             exp_annotations:
-              summary: Provider full refuses calls (quota)
+              summary: Provider full is rejecting calls (quota)
               runbook_url: docs/runbook.md#a-provider-refuses
       - {<<: *refused, eval_time: 150m}
 
@@ -293,7 +293,7 @@ tests:
               runbook_url: docs/runbook.md#a-disk-is-slow
       - {alertname: ManyLeaders, eval_time: 70m, exp_alerts: []}
 
-  # `replacer` fails for a while, as while a provider is away.
+  # `replacer` fails only briefly, as during a provider outage.
   - name: a controller fails
     interval: 1m
     input_series:
@@ -306,7 +306,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: navarch, controller: terminator}
             exp_annotations:
-              summary: Controller terminator has failed for 30 minutes
+              summary: Controller terminator has been failing for 30 minutes
               runbook_url: docs/runbook.md#a-controller-fails
 
   - name: a replica cannot load the health policy
@@ -323,4 +323,4 @@ tests:
           - exp_labels: {severity: warning, job: navarch}
             exp_annotations:
               summary: A replica cannot load the health policy, so GPU events only make nodes degraded
-              runbook_url: docs/health-policy.md#rules-on-trial-and-rules-that-fail
+              runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules

@@ -1,6 +1,6 @@
 name: a-month
 description: >-
-  20 training jobs on 10,000 reserved GPUs for 30 days, with published failure rates. --compare plays four strategies.
+  20 training jobs on 10,000 reserved GPUs for 30 days, with published failure rates. --compare runs four strategies.
 duration: 720h
 config:
   providers: {cloud: {type: fake}}
@@ -14,7 +14,7 @@ config:
       health: {repair: [reset-gpu, reboot, repair-host, replace], host_repair_timeout: 72h}
 clouds:
   cloud: {boot_delay: 8m, shutdown_delay: 1m}
-# Every strategy pays for the same hosts. Without spares, six of them stand free for replacements.
+# Every strategy pays for the same hosts. Without spares, six hosts are idle and available for replacements.
 reservation: {machines: 1256, host_repair_time: 24h}
 spares: 6
 jobs:
@@ -26,8 +26,8 @@ failures:
   # Meta's clusters RSC-1 and RSC-2: arXiv 2410.21680.
   per_1000_node_days: [6.5, 2.3]
   by_hand: 60m
-  # The weights are the 419 unexpected interruptions in table 5 of the Llama 3 report, arXiv 2407.21783. The report does not say
-  # how each showed or what mended it: `how`, `mended_by` and the halves of its 148 faulty GPUs are assumptions.
+  # The weights are the 419 unexpected interruptions in table 5 of the Llama 3 report, arXiv 2407.21783. The report
+  # gives neither symptoms nor repairs, so `how`, `mended_by` and the even split of its 148 faulty GPUs are assumptions.
   kinds:
     faulty-gpu: {weight: 74, how: xid, xid: 79, mended_by: reboot}
     faulty-gpu-for-good: {weight: 74, how: xid, xid: 79, mended_by: repair-host}

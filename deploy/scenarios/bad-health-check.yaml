@@ -1,7 +1,7 @@
 name: bad-health-check
 description: >-
-  A health check fails on every machine at once, and nothing is replaced by itself. The pool does not grow for that; when the check
-  is mended it is as it was.
+  A health check fails on every machine simultaneously. No machine is replaced and the pool does not grow. After the
+  check is fixed, the pool recovers.
 duration: 4h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 30s, health_check_interval: 1m}

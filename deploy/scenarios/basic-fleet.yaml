@@ -1,5 +1,5 @@
 name: basic-fleet
-description: Two pools come up, one grows with its load and shrinks again.
+description: Two pools start. One scales up under load and then scales down.
 duration: 20m
 config:
   server:

@@ -1,7 +1,7 @@
 name: buggy-jobs
 description: >-
-  Programs with errors crash on one machine after the other, and one ends on four machines at once. The GPUs are well, and no machine is
-  replaced.
+  Buggy jobs crash on several machines in turn, and one crashes on four machines simultaneously. The GPUs are healthy,
+  so no machine is replaced.
 duration: 3h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 1m, health_check_interval: 1m}

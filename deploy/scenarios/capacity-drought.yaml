@@ -1,5 +1,5 @@
 name: capacity-drought
-description: The first provider sells nothing more while a pool grows; the second one takes over, and the first again afterwards.
+description: The preferred provider runs out of capacity while a pool grows. The second provider is used until capacity returns.
 duration: 40m
 config:
   server:
@@ -28,7 +28,7 @@ timeline:
     capacity_outage: {provider: first, instance_type: h100-8x}
   - at: 5m
     scale: {pool: training, nodes: 6, hold: 5m}
-  # The replacement of a machine that is gone has to come from the second one, too.
+  # The replacement for a vanished machine must also come from the second provider.
   - at: 12m
     fail: {pool: training, nodes: 1, how: vanish}
   - at: 20m

@@ -1,5 +1,5 @@
 name: cordon-and-drain
-description: People cordon and drain nodes, and let them work again; nothing is bought or given back for it.
+description: An operator cordons, drains and uncordons nodes. No machine is launched or terminated as a result.
 duration: 15m
 config:
   server:

@@ -1,7 +1,7 @@
 name: fault-of-a-rack
 description: >-
-  All machines of a rack report the same fault within a minute. The cause is not in the machines: a breaker opens, and none of them is
-  reset, restarted or replaced.
+  All machines in a rack report the same fault within a minute, which indicates a shared cause. A breaker opens, and no
+  machine is reset, rebooted or replaced.
 duration: 2h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 1m, health_check_interval: 1m}

@@ -1,6 +1,7 @@
 name: full-reservation
 description: >-
-  A reservation has as many machines as the pool, and one of them dies. No other can be had before the dead one is given back.
+  A pool uses its whole reservation, and one machine dies. The dead machine must be terminated before a replacement can
+  launch.
 duration: 1h
 config:
   server: {heartbeat_interval: 10s, autoscale_interval: 15s}

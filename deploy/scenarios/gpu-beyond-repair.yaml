@@ -1,6 +1,6 @@
 name: gpu-beyond-repair
 description: >-
-  A GPU that neither a reset nor a restart mends. Its agent tries both, then the machine is replaced, once.
+  Neither a reset nor a reboot repairs a GPU. The agent tries both, and then the machine is replaced exactly once.
 duration: 3h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 1m, health_check_interval: 1m}

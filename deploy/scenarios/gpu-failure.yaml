@@ -1,5 +1,5 @@
 name: gpu-failure
-description: A GPU reports an XID; its node is unhealthy, drained and replaced. Another XID that a GPU recovers from changes nothing.
+description: A GPU reports a fatal XID, so its node is drained and replaced. A recoverable XID causes no replacement.
 duration: 30m
 config:
   server:
@@ -14,16 +14,16 @@ config:
       region: eu
       min_nodes: 4
       max_nodes: 6
-      # Half of the pool may be replaced an hour; the default would let one machine of four be.
+      # Allows replacing half of the pool per hour. The default would allow only one of the four machines.
       health: {unhealthy_after: 2, auto_replace: true, replace_per_hour_percent: 50}
 timeline:
-  # 79: the GPU has fallen off the bus, and a restart does not bring it back.
+  # XID 79: the GPU has fallen off the bus. In this scenario, a reboot does not recover it.
   - at: 3m
     fail: {pool: training, nodes: 1, how: xid, xid: 79, mended_by: replace}
-  # A recoverable one, which the policy calls degraded.
+  # The policy classifies this recoverable XID as degraded.
   - at: 15m
     fail: {pool: training, nodes: 1, how: xid, xid: 14}
-  # A check that goes on failing.
+  # This health check fails persistently.
   - at: 18m
     fail: {pool: training, nodes: 1, how: check, check: nvlink}
 assertions:

@@ -1,7 +1,7 @@
 name: gpu-reset
 description: >-
-  GPUs need a reset. Their nodes are drained, their agents reset them, and no machine is bought for that. The machine of one that needs
-  another reset an hour later is restarted, and replaced the third time.
+  Nodes whose GPUs need a reset are drained and reset without launching a machine. If the fault recurs, the machine is
+  rebooted, and after the third fault it is replaced.
 duration: 4h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 1m, health_check_interval: 1m}

@@ -1,7 +1,7 @@
 name: image-too-slow
 description: >-
-  Machines take 12 minutes to boot, and `boot_timeout` is set to 10. The pool pays for a few of them, not for one after the
-  other. With the default of 45 minutes it comes up.
+  Machines take 12 minutes to boot, but `boot_timeout` is 10 minutes. Launch backoff limits the number of failed
+  launches. With the default of 45 minutes, the pool becomes ready.
 duration: 5h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 1m}

@@ -1,5 +1,5 @@
 name: live-smoke
-description: A minute and a half, short enough for live mode; one provider runs dry while a pool grows and loses a machine, and another takes over.
+description: A 90-second scenario for live mode. One provider runs out of capacity while a pool grows and loses a machine, and another takes over.
 duration: 90s
 config:
   server:
@@ -24,7 +24,7 @@ config:
       max_nodes: 4
       cooldown: 3s
       autoscaling: {type: reactive, scale_up_at: 80, scale_down_at: 20}
-      # Of a few machines one may be replaced; the defaults are for many.
+      # The default disruption budget is meant for large pools, so it is raised here.
       health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 50, replace_per_hour_percent: 200}
 clouds:
   first: {boot_delay: 1s, shutdown_delay: 1s}

@@ -1,6 +1,7 @@
 name: paused-replacement
 description: >-
-  A pool is paused while the successor of an unhealthy machine boots. The machine stays until the pool is resumed.
+  A pool is paused while the replacement for an unhealthy machine boots. The unhealthy machine is kept until the pool is
+  resumed.
 duration: 2h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 30s, health_check_interval: 1m}

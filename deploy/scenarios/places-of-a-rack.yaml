@@ -1,7 +1,7 @@
 name: places-of-a-rack
 description: >-
-  A rack hands out the ids of its places again, its agents name the provider that was their default, and a third of its listings
-  cannot be read. No healthy machine is given back for that, and none is bought twice.
+  A rack provider reuses instance IDs, its agents report the wrong provider name, and a third of its listings are
+  unreadable. No healthy machine is terminated, and none is launched twice.
 duration: 4h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 30s}

@@ -1,5 +1,5 @@
 name: queue-burst
-description: A burst of jobs fills a queue and the GPUs; the pool grows to the job count within its limits, and gives its machines back when the queue is empty.
+description: A burst of jobs fills a queue. The pool scales up with the job count, within its limits, and scales down when the queue is empty.
 duration: 40m
 config:
   server:

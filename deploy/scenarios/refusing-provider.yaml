@@ -1,7 +1,7 @@
 name: refusing-provider
 description: >-
-  The first of two providers refuses every request for an hour, as where a key has expired. The pool grows at the second one;
-  what the first had sold before stays.
+  The first of two providers rejects every request for an hour, as if its API key had expired. The pool grows on the
+  second provider and keeps its existing machines.
 duration: 2h
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 30s}

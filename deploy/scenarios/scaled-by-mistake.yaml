@@ -1,7 +1,7 @@
 name: scaled-by-mistake
 description: >-
-  Somebody scales a pool to 200 in place of 20 and corrects it ten seconds later. Orders are logged no faster than they are sent,
-  and those that were not sent are withdrawn.
+  An operator scales a pool to 200 instead of 20 and corrects it ten seconds later. Launch requests are recorded no
+  faster than they are sent, and unsent requests are canceled.
 duration: 30m
 config:
   server: {heartbeat_interval: 30s, autoscale_interval: 30s}

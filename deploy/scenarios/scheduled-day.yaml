@@ -1,5 +1,5 @@
 name: scheduled-day
-description: A Monday of a pool with a schedule, in Berlin's time; limits follow the working hours, and load moves the pool within them.
+description: A pool follows a schedule for one Monday, in Berlin time. It scales on load, within limits set by working hours.
 start: "2026-03-02T00:00:00+01:00"
 duration: 24h
 config:

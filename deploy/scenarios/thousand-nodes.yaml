@@ -1,5 +1,5 @@
 name: thousand-nodes
-description: A thousand nodes from two providers; a hundredth falls silent, some vanish, some report XIDs. What is lost is replaced within the budgets, and no more.
+description: Of 1,000 nodes from two providers, some stop sending heartbeats, vanish or report XIDs. Only those are replaced, within the disruption budget.
 duration: 30m
 config:
   server:

@@ -1,5 +1,5 @@
 name: warm-spares
-description: Two pools share two spares. One steps in for a broken GPU, one for a dead machine, and a scale-down leaves them.
+description: Two pools share two spares, which replace a node with a failed GPU and a dead node. A scale-down keeps spares.
 duration: 1h
 config:
   server: {heartbeat_interval: 10s, heartbeat_timeout: 30s}

@@ -1,6 +1,7 @@
 name: window-ends
 description: >-
-  A schedule raises the minimum for the working hours, and nothing else moves the pool. When the window ends, so does what it bought.
+  A schedule raises the minimum size during working hours. When the window ends, the machines launched for it are
+  terminated.
 start: "2026-03-06T12:00:00Z"
 duration: 12h
 config:

@@ -1,4 +1,4 @@
-//! The program's own figures, and its own autoscaler that goes by them.
+//! A custom metrics source, and a custom autoscaler that uses it.
 
 use std::sync::{
     Arc,
@@ -11,10 +11,10 @@ use navarch::{
     scaling::{Autoscaler, Decision, Needs, PoolView},
 };
 
-/// Jobs that one machine gets done in good time.
+/// The number of jobs that one machine can handle.
 const JOBS_PER_MACHINE: u32 = 10;
 
-/// The queue that this program keeps itself.
+/// The application's job count, exposed as the pool's queue depth.
 #[derive(Clone, Default)]
 pub(crate) struct Jobs(Arc<AtomicU32>);
 
@@ -30,16 +30,17 @@ impl MetricsSource for Jobs {
         "x-jobs"
     }
 
-    async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues {
+    async fn figures(&self, query: MetricsQuery<'_>) -> PoolMetricValues {
         let jobs = self.0.load(Ordering::Relaxed);
         PoolMetricValues {
-            queue_depth: MetricValue::known(jobs, question.now_ms),
+            queue_depth: MetricValue::known(jobs, query.now_ms),
             ..PoolMetricValues::default()
         }
     }
 }
 
-/// A machine for every ten jobs, and one more as soon as there are any, for those that are about to come.
+/// An autoscaler that requests one machine per ten jobs, plus one for headroom whenever there are
+/// jobs.
 pub(crate) struct Backlog;
 
 impl Autoscaler for Backlog {
@@ -53,13 +54,13 @@ impl Autoscaler for Backlog {
 
     fn decide(&self, view: &PoolView) -> Decision {
         let Some(jobs) = view.queue_depth else {
-            return Decision::no_data(view, "nobody knows the queue");
+            return Decision::no_data(view, "the queue depth is unknown");
         };
         let wanted = match jobs {
             0 => 0,
             jobs => jobs.div_ceil(JOBS_PER_MACHINE) + 1,
         };
-        // The limits are none of our business: whatever is wanted, the target stays within them.
+        // Navarch clamps the target to the pool's limits, so the autoscaler does not need to.
         Decision::demand(view, wanted, &format!("{jobs} jobs"))
     }
 }

@@ -1,4 +1,4 @@
-//! An observer that keeps what it is told.
+//! An observer that records the notifications it receives.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -7,12 +7,12 @@ use navarch::notify::{
     HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, NotifyError,
 };
 
-/// Lines of what happened to nodes and instances.
+/// A log of node health changes and instance failures.
 #[derive(Clone, Default)]
-pub(crate) struct Diary(Arc<Mutex<Vec<String>>>);
+pub(crate) struct EventRecorder(Arc<Mutex<Vec<String>>>);
 
-impl Diary {
-    /// Whether there is a line with that in it.
+impl EventRecorder {
+    /// Returns whether any recorded line contains `text`.
     pub(crate) fn has(&self, text: &str) -> bool {
         let lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         lines.iter().any(|line| line.contains(text))
@@ -25,7 +25,7 @@ impl Diary {
 }
 
 #[async_trait]
-impl NodeHealthObserver for Diary {
+impl NodeHealthObserver for EventRecorder {
     async fn on_health_transition(&self, change: &HealthTransition) -> Result<(), NotifyError> {
         let HealthTransition { node_id, from, to, rule, .. } = change;
         let by = if rule.is_empty() { String::new() } else { format!(" by {rule}") };
@@ -35,7 +35,7 @@ impl NodeHealthObserver for Diary {
 }
 
 #[async_trait]
-impl InstanceObserver for Diary {
+impl InstanceObserver for EventRecorder {
     async fn on_stale_instance(&self, failure: &InstanceFailure) -> Result<(), NotifyError> {
         self.note(format!("{} is stale: {}", failure.provider_ref, failure.reason));
         Ok(())

@@ -1,5 +1,5 @@
-# What the embedded replica starts with. Provider and notifier of type `custom` are those that the program brings
-# along, so is the source of figures `x-jobs`, and the pool's autoscaler, which nothing here names.
+# The initial configuration of the embedded replica. The application supplies the provider and notifier of type `custom`,
+# the metrics source `x-jobs`, and the pool's autoscaler, which is not named in this file.
 cluster:
   replica: embedded
   peer_address: "127.0.0.1:0"

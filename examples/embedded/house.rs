@@ -1,4 +1,4 @@
-//! The machines' agents and the hours of the day: everything outside the replica.
+//! Simulates the replica's environment: the agents on the machines and the passage of time.
 
 use std::{collections::BTreeSet, error::Error, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -15,38 +15,38 @@ use navarch::{
 
 use crate::racks::{Racks, agent_labels};
 
-/// Fleet time from one look to the next: no agent may miss its time-out in between.
+/// The fleet time that passes per step. It must be shorter than the heartbeat timeout.
 const STEP: Duration = Duration::from_secs(15);
 
-/// Agents on the machines in the racks, on the time that only this program moves.
-pub(crate) struct House {
+/// Simulated agents for the machines in the racks, driven by a fake clock.
+pub(crate) struct Simulation {
     time: Arc<FakeClock>,
     racks: Arc<Racks>,
     client: Client,
     registered: BTreeSet<String>,
-    /// Machines whose agents never come up.
+    /// The machines whose agents never start.
     mute: BTreeSet<String>,
 }
 
-impl House {
+impl Simulation {
     pub(crate) fn new(
         time: Arc<FakeClock>,
         racks: Arc<Racks>,
         replica: SocketAddr,
     ) -> Result<Self, Box<dyn Error>> {
-        // Calls are made in real time, whatever the fleet's clock says.
+        // The client uses real time, independent of the fleet's clock.
         let options = ClientOptions::new(Clock::system(), SystemSpawner::current());
         let client = Client::new(&[replica.to_string()], options)?;
         let (registered, mute) = (BTreeSet::new(), BTreeSet::new());
         Ok(Self { time, racks, client, registered, mute })
     }
 
-    /// The agent of that machine never comes up.
+    /// Prevents the agent of machine `id` from starting.
     pub(crate) fn mute(&mut self, id: &str) {
         self.mute.insert(id.to_owned());
     }
 
-    /// Whether that machine is powered on.
+    /// Returns whether machine `id` is powered on.
     pub(crate) fn runs(&self, id: &str) -> bool {
         self.racks.running().iter().any(|machine| machine.id == id)
     }
@@ -65,7 +65,7 @@ impl House {
         self.call::<rpc::Explain>(ExplainRequest { subject: "pool/training".to_owned() }).await
     }
 
-    /// The agent of a node reads an XID from its driver's log, and tells of it.
+    /// Reports an XID error on behalf of a node's agent.
     pub(crate) async fn report_xid(&self, node_id: &str, code: u32) -> Result<(), Box<dyn Error>> {
         let event = HealthEvent {
             event_type: HealthEventType::Xid.into(),
@@ -78,7 +78,7 @@ impl House {
         Ok(())
     }
 
-    /// Lets time pass until the replica leads and has put the configuration into force.
+    /// Advances time until the replica is the leader and has applied the configuration.
     pub(crate) async fn opened(&self) -> Result<(), Box<dyn Error>> {
         for _ in 0..40 {
             if self.pool().await.is_ok() {
@@ -89,8 +89,8 @@ impl House {
         self.pool().await.map(drop)
     }
 
-    /// Lets `duration` pass for the fleet. The calls between two steps give the replica the real time that Raft and
-    /// its disk take; what a step sets off may still be in force only after a later one.
+    /// Advances fleet time by `duration`, in steps. The calls between steps give Raft and the disk
+    /// real time to work, but the effects of one step may still appear only after a later one.
     pub(crate) async fn pass(&mut self, duration: Duration) -> Result<(), Box<dyn Error>> {
         let mut left = duration;
         while !left.is_zero() {
@@ -98,36 +98,36 @@ impl House {
             self.time.advance(step).await;
             left -= step;
             for machine in self.racks.running() {
-                self.speak(&machine).await?;
+                self.run_agent(&machine).await?;
             }
             self.pool().await?;
         }
         Ok(())
     }
 
-    /// Lets time pass until `holds`; an error once `most` of the fleet's time has passed in vain.
+    /// Advances time until `condition` is true. Fails after `limit` of fleet time.
     pub(crate) async fn until(
         &mut self,
         what: &str,
-        most: Duration,
-        holds: impl Fn(&Self, &PoolInfo) -> bool,
+        limit: Duration,
+        condition: impl Fn(&Self, &PoolInfo) -> bool,
     ) -> Result<(), Box<dyn Error>> {
         let mut passed = Duration::ZERO;
         loop {
             let pool = self.pool().await?;
-            if holds(self, &pool) {
+            if condition(self, &pool) {
                 println!("{:>5} s: {what}", passed.as_secs());
                 return Ok(());
             }
-            if passed >= most {
-                return Err(format!("not within {most:?}: {what}; {pool:?}").into());
+            if passed >= limit {
+                return Err(format!("not within {limit:?}: {what}; {pool:?}").into());
             }
             self.pass(STEP).await?;
             passed += STEP;
         }
     }
 
-    async fn speak(&mut self, machine: &Machine) -> Result<(), Box<dyn Error>> {
+    async fn run_agent(&mut self, machine: &Machine) -> Result<(), Box<dyn Error>> {
         let node_id = machine.id.clone();
         if self.mute.contains(&node_id) {
             return Ok(());
@@ -146,7 +146,7 @@ impl House {
     }
 }
 
-/// What an agent says of a machine that came up well.
+/// Returns the health report of a machine that booted successfully.
 fn booted(node_id: &str) -> ReportHealthRequest {
     let (check_name, status) = ("boot".to_owned(), HealthStatus::Healthy.into());
     let result = HealthCheckResult { check_name, status, ..HealthCheckResult::default() };

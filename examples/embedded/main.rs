@@ -1,15 +1,15 @@
-//! A replica inside another program: with an autoscaler, figures, a provider, a workload system and observers of its own,
-//! and the fleet's time on a clock that the program moves. `cargo run --example embedded` plays more than
-//! an hour of a pool's life in seconds, says what happens, and ends with an error if anything else does.
+//! Embeds a replica in another application, with a custom autoscaler, metrics source, provider,
+//! workload system and observers, on a fake clock. `cargo run --example embedded` simulates more
+//! than an hour of a pool's life in seconds, prints each step, and fails on any unexpected result.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `main` | the composition, and the story |
-//! | `backlog` | a `MetricsSource`, and an `Autoscaler` that goes by it |
+//! | `main` | the setup and the scenario |
+//! | `backlog` | a `MetricsSource`, and an `Autoscaler` that uses it |
 //! | `racks` | a `Provider` |
 //! | `scheduler` | a `Notifier` |
-//! | `diary` | a `NodeHealthObserver` that is an `InstanceObserver` too |
-//! | `house` | agents on the machines, calling the replica over its port as real ones do |
+//! | `diary` | a `NodeHealthObserver` and `InstanceObserver` |
+//! | `house` | simulated agents, which call the replica's API like real ones |
 //! | `fleet.yaml` | the configuration |
 
 mod backlog;
@@ -30,8 +30,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     backlog::{Backlog, Jobs},
-    diary::Diary,
-    house::House,
+    diary::EventRecorder,
+    house::Simulation,
     racks::Racks,
     scheduler::Scheduler,
 };
@@ -44,7 +44,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 async fn main() -> Result<(), Box<dyn Error>> {
     let data_dir = tempfile::tempdir()?;
     let time = FakeClock::new(START_MS);
-    let (jobs, racks, diary) = (Jobs::default(), Arc::<Racks>::default(), Diary::default());
+    let (jobs, racks, diary) = (Jobs::default(), Arc::<Racks>::default(), EventRecorder::default());
     let scheduler = Scheduler::default();
 
     let mut options = Options::new(config::parse(include_str!("fleet.yaml"), "fleet.yaml")?);
@@ -60,54 +60,63 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .instance_observer(Arc::new(diary.clone()));
 
     let server = Server::start(options).await?;
-    let mut house = House::new(time, racks, server.address())?;
+    let mut house = Simulation::new(time, racks, server.address())?;
     let stop = CancellationToken::new();
-    let story = async {
-        let told = tell(&mut house, &jobs, &diary).await;
+    let scenario = async {
+        let result = run_scenario(&mut house, &jobs, &diary).await;
         stop.cancel();
-        told
+        result
     };
-    let (told, served) = tokio::join!(story, server.serve(stop.clone()));
-    told?;
+    let (result, served) = tokio::join!(scenario, server.serve(stop.clone()));
+    result?;
     served?;
-    assert!(scheduler.drained("rack-1"), "nothing is given back with work on it");
+    assert!(scheduler.drained("rack-1"), "a node must be drained before it is terminated");
     Ok(())
 }
 
-/// What happens, in order; each line states the fleet's time that it took.
-async fn tell(house: &mut House, jobs: &Jobs, diary: &Diary) -> Result<(), Box<dyn Error>> {
+/// Runs the scenario. Each step prints the fleet time that it took.
+async fn run_scenario(
+    house: &mut Simulation,
+    jobs: &Jobs,
+    diary: &EventRecorder,
+) -> Result<(), Box<dyn Error>> {
     house.opened().await?;
     house.mute("rack-3");
-    let one = |_: &House, pool: &PoolInfo| pool.running == 1;
-    house.until("the minimum of one machine runs", 10 * MINUTE, one).await?;
+    let one = |_: &Simulation, pool: &PoolInfo| pool.running == 1;
+    house.until("the minimum of one machine is running", 10 * MINUTE, one).await?;
 
     jobs.set(35);
     house.until("35 jobs: the target is 5", 5 * MINUTE, |_, pool| pool.target == 5).await?;
-    house.until("four more are bought", 5 * MINUTE, |house, _| house.machines() == 5).await?;
+    house
+        .until("four more machines are launched", 5 * MINUTE, |house, _| house.machines() == 5)
+        .await?;
     let explained = house.explain().await?;
     println!("      explain: {}", explained.summary);
     let decided = "x-backlog: 35 jobs: 1 to 5";
-    let told = explained.events.iter().any(|event| event.reason == decided);
-    assert!(told, "not in the journal: {decided}; {:?}", explained.events);
-    assert_eq!(explained.reproduced, Some(true), "the same figures give the same decision");
+    let logged = explained.events.iter().any(|event| event.reason == decided);
+    assert!(logged, "not in the event log: {decided}; {:?}", explained.events);
+    assert_eq!(explained.reproduced, Some(true), "the same metrics must give the same decision");
 
     house.report_xid("rack-1", 79).await?;
     let unhealthy = "rack-1 went from healthy to unhealthy";
-    house.until("an XID is told", 5 * MINUTE, |_, _| diary.has(unhealthy)).await?;
+    house.until("an XID is reported", 5 * MINUTE, |_, _| diary.has(unhealthy)).await?;
     let stale = "rack-3 is stale";
-    house.until("no agent came up", 20 * MINUTE, |_, _| diary.has(stale)).await?;
-    house.until("another is bought", 5 * MINUTE, |_, pool| pool.running == 5).await?;
+    house.until("a machine's agent never starts", 20 * MINUTE, |_, _| diary.has(stale)).await?;
+    house.until("a replacement is launched", 5 * MINUTE, |_, pool| pool.running == 5).await?;
 
     jobs.set(0);
-    let cools = |_: &House, pool: &PoolInfo| pool.reason.starts_with("x-backlog: cooling down");
-    house.until("no jobs, and it cools down", 5 * MINUTE, cools).await?;
+    let cools =
+        |_: &Simulation, pool: &PoolInfo| pool.reason.starts_with("x-backlog: cooling down");
+    house.until("no jobs: the cooldown delays scaling down", 5 * MINUTE, cools).await?;
     let pool = house.pool().await?;
     println!("      reason: {}", pool.reason);
-    assert_eq!(pool.target, 5, "a cooldown holds an autoscaler of one's own as well");
+    assert_eq!(pool.target, 5, "the cooldown must also apply to a custom autoscaler");
 
-    let rested = |_: &House, pool: &PoolInfo| pool.target == 1;
-    house.until("the hour is over: the target is 1", 61 * MINUTE, rested).await?;
-    house.until("four are given back", 10 * MINUTE, |house, _| house.machines() == 1).await?;
-    assert!(!house.runs("rack-1"), "the unhealthy one goes first");
+    let rested = |_: &Simulation, pool: &PoolInfo| pool.target == 1;
+    house.until("the cooldown is over: the target is 1", 61 * MINUTE, rested).await?;
+    house
+        .until("four machines are terminated", 10 * MINUTE, |house, _| house.machines() == 1)
+        .await?;
+    assert!(!house.runs("rack-1"), "the unhealthy machine must be terminated first");
     Ok(())
 }

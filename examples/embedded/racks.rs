@@ -1,4 +1,4 @@
-//! A provider of one's own: machines in racks of the house, powered on and off.
+//! A custom provider that powers on-premises machines on and off.
 
 use std::{
     collections::BTreeMap,
@@ -10,15 +10,15 @@ use navarch::provider::{
     InstanceType, Machine, MachineState, Order, Provider, ProviderError, Termination, labels,
 };
 
-/// Machines in the racks.
-const PLACES: usize = 8;
+/// The number of machines in the racks.
+const SLOTS: usize = 8;
 
-/// The racks. Order and name of a machine are the same: the instance's id, under which it is bought once.
+/// The machines, keyed by instance id so that each launch request creates at most one.
 #[derive(Default)]
 pub(crate) struct Racks(Mutex<BTreeMap<String, Machine>>);
 
 impl Racks {
-    /// The machines that are powered on.
+    /// Returns the machines that are powered on.
     pub(crate) fn running(&self) -> Vec<Machine> {
         let machines = self.lock();
         machines.values().filter(|machine| machine.state.is_live()).cloned().collect()
@@ -34,12 +34,12 @@ impl Provider for Racks {
     async fn order(&self, order: &Order, _session: u64) -> Result<Machine, ProviderError> {
         let spec = order.spec()?;
         let mut machines = self.lock();
-        // The same order again is the same machine: a leader that died may have asked for it before.
+        // Launching must be idempotent, because a previous leader may have sent the same request.
         if let Some(known) = machines.get(&order.instance_id) {
             return Ok(known.clone());
         }
-        if machines.values().filter(|machine| machine.state.is_live()).count() >= PLACES {
-            return Err(ProviderError::Capacity(format!("all {PLACES} places are taken")));
+        if machines.values().filter(|machine| machine.state.is_live()).count() >= SLOTS {
+            return Err(ProviderError::Capacity(format!("all {SLOTS} slots are in use")));
         }
         let machine = Machine {
             id: format!("rack-{}", machines.len() + 1),
@@ -69,8 +69,8 @@ impl Provider for Racks {
 
     async fn list(&self, (name, value): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
         let machines = self.lock();
-        let bears = |machine: &&Machine| machine.labels.get(name).is_some_and(|is| is == value);
-        let mut listed: Vec<_> = machines.values().filter(bears).cloned().collect();
+        let has_label = |machine: &&Machine| machine.labels.get(name).is_some_and(|is| is == value);
+        let mut listed: Vec<_> = machines.values().filter(has_label).cloned().collect();
         listed.sort_by(|one, other| one.id.cmp(&other.id));
         Ok(listed)
     }
@@ -94,12 +94,12 @@ impl Provider for Racks {
             vcpus: 192,
             price_per_hour: 0.0,
             regions: Vec::new(),
-            available: live < PLACES,
+            available: live < SLOTS,
         }])
     }
 }
 
-/// The labels with which the agent of `machine` says whose machine it is.
+/// Returns the labels with which the agent of `machine` identifies its instance and pool.
 pub(crate) fn agent_labels(machine: &Machine) -> BTreeMap<String, String> {
     let ours = [labels::INSTANCE, labels::POOL];
     let kept = machine.labels.iter().filter(|(name, _)| ours.contains(&name.as_str()));

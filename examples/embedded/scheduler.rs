@@ -1,4 +1,4 @@
-//! The program's own workload system: it is asked to take the work off a node before its machine is given back.
+//! A custom workload system, which Navarch notifies to drain a node before terminating its machine.
 
 use std::{
     collections::BTreeSet,
@@ -8,12 +8,12 @@ use std::{
 use async_trait::async_trait;
 use navarch::notify::{DrainStatus, Notice, Notifier, NotifyError};
 
-/// Places jobs on nodes; here they are moved at once.
+/// A stub job scheduler whose drains complete immediately.
 #[derive(Clone, Default)]
 pub(crate) struct Scheduler(Arc<Mutex<BTreeSet<String>>>);
 
 impl Scheduler {
-    /// Whether the work was taken off that node.
+    /// Returns whether the node has been drained.
     pub(crate) fn drained(&self, node_id: &str) -> bool {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(node_id)
     }
@@ -30,7 +30,7 @@ impl Notifier for Scheduler {
     }
 
     async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
-        println!("      scheduler: takes the work off {}", notice.node_id);
+        println!("      scheduler: draining {}", notice.node_id);
         let mut drained = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         drained.insert(notice.node_id.clone());
         Ok(())

@@ -11,26 +11,28 @@ use super::{
     system::uptime,
 };
 
-/// What the agent says of the XIDs of its node.
+/// Inputs of the `xid` health check.
 struct XidView {
     driver: XidWatch,
     log: LogWatch,
-    /// Events that wait for a report, and events dropped so far.
+    /// Number of health events that are queued for reporting.
     waiting: usize,
     dropped: u64,
 }
 
-/// The result of every check that the group asks for.
+/// Runs every health check that the group has configured and returns the results.
 pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<HealthCheckResult> {
     let source = shared.probe.source();
-    // The driver may start or stop during the sample. Either way its failure must not be blamed on a GPU.
+    // The driver may start or stop during sampling, so check it before and after. A driver failure
+    // must not be blamed on a GPU.
     let fault = source.driver_fault();
     let sample = shared.probe.sample().await;
     let fault = source.driver_fault().or(fault);
     let expected = shared.config.expected_gpus.unwrap_or(settings.gpus);
     let down = fault.as_ref().map(|fault| driver_down(shared, fault, expected));
     let without_driver = fault.zip(down.as_ref()).map(|(fault, down)| no_driver(fault.kind, down));
-    // With `--expected-gpus 0` the operator overrides what the group knows about the machine.
+    // With `--expected-gpus 0`, the operator overrides the GPU count that the group has for the
+    // machine.
     let report = (shared.config.expected_gpus != Some(0))
         .then(|| down.map_or(DriverReport::Running, DriverReport::Down));
     let (waiting, dropped) = shared.outbox.counts();
@@ -44,7 +46,7 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
             "xid" => xid(&view),
             _ => (
                 HealthStatus::Unknown,
-                format!("this agent has no check {name:?}; it has boot, nvml and xid"),
+                format!("unknown check {name:?}; this agent supports boot, nvml and xid"),
             ),
         };
         let mut details = vec![("gpu_source".to_owned(), source.name().to_owned())];
@@ -75,7 +77,8 @@ fn driver_down(shared: &Shared, fault: &DriverFault, expected_gpus: usize) -> Dr
     }
 }
 
-/// Judges a driver that is not running by what the agent knows. A replica that knows of more GPUs corrects the result.
+/// Returns the check result for a driver that is not running, based on the agent's expected GPU
+/// count. A replica that expects more GPUs overrides the result.
 fn no_driver(kind: DriverFaultKind, down: &DriverDown) -> (HealthStatus, String) {
     match down.expected_gpus {
         0 if kind == DriverFaultKind::VersionMismatch => {
@@ -87,7 +90,7 @@ fn no_driver(kind: DriverFaultKind, down: &DriverDown) -> (HealthStatus, String)
     }
 }
 
-/// All GPUs that should be there are there; none are needed where none are expected.
+/// The `boot` check: passes if at least the expected number of GPUs is present.
 fn boot(sample: &Result<Vec<GpuMetrics>, GpuError>, expected: usize) -> (HealthStatus, String) {
     let found = sample.as_ref().map_or(0, Vec::len);
     let message = format!("{found} of {expected} expected GPUs found");
@@ -98,7 +101,7 @@ fn boot(sample: &Result<Vec<GpuMetrics>, GpuError>, expected: usize) -> (HealthS
     }
 }
 
-/// The driver answers for every GPU.
+/// The `nvml` check: passes if the driver responds for every GPU.
 fn driver(
     sample: &Result<Vec<GpuMetrics>, GpuError>,
     source: &str,
@@ -111,41 +114,44 @@ fn driver(
         Ok(gpus) if gpus.is_empty() => {
             (HealthStatus::Unhealthy, format!("no driver for {expected} expected GPUs"))
         }
-        Ok(gpus) => (HealthStatus::Healthy, format!("{source} answers for {} GPUs", gpus.len())),
+        Ok(gpus) => (HealthStatus::Healthy, format!("{source} responds for {} GPUs", gpus.len())),
         Err(error) => (HealthStatus::Unhealthy, error.to_string()),
     }
 }
 
-/// Whether XIDs are seen at all. What they mean is for the policy, which gets them as events.
+/// The `xid` check: reports whether the agent can observe XIDs. The XIDs themselves are sent as
+/// events and evaluated by the health policy.
 fn xid(view: &XidView) -> (HealthStatus, String) {
     let XidView { driver, log, waiting, dropped } = view;
-    let (mut eyes, mut blind) = (Vec::new(), Vec::new());
+    let (mut watched, mut unwatched) = (Vec::new(), Vec::new());
     match driver {
-        XidWatch::Watching => eyes.push("the driver's events".to_owned()),
-        XidWatch::Blind(reason) => blind.push(format!("the driver's events: {reason}")),
+        XidWatch::Watching => watched.push("driver events".to_owned()),
+        XidWatch::Blind(reason) => unwatched.push(format!("driver events: {reason}")),
         XidWatch::NoGpus => {}
     }
     match log {
-        LogWatch::Watching { lost: 0 } => eyes.push("the kernel log".to_owned()),
+        LogWatch::Watching { lost: 0 } => watched.push("the kernel log".to_owned()),
         LogWatch::Watching { lost } => {
-            eyes.push(format!("the kernel log ({lost} lines were overwritten unread)"));
+            watched.push(format!(
+                "the kernel log ({lost} lines were overwritten before they were read)"
+            ));
         }
-        LogWatch::Blind(reason) => blind.push(format!("the kernel log: {reason}")),
+        LogWatch::Blind(reason) => unwatched.push(format!("the kernel log: {reason}")),
         LogWatch::Off => {}
     }
-    let mut words = match (eyes.is_empty(), *driver == XidWatch::NoGpus) {
-        (false, _) => format!("watching {}", eyes.join(" and ")),
+    let mut text = match (watched.is_empty(), *driver == XidWatch::NoGpus) {
+        (false, _) => format!("watching {}", watched.join(" and ")),
         (true, true) => "no GPUs".to_owned(),
-        (true, false) => "XIDs of this node go unseen".to_owned(),
+        (true, false) => "XIDs are not monitored on this node".to_owned(),
     };
-    if !blind.is_empty() && *driver != XidWatch::NoGpus {
-        words.push_str(&format!("; not {}", blind.join(", ")));
+    if !unwatched.is_empty() && *driver != XidWatch::NoGpus {
+        text.push_str(&format!("; cannot watch {}", unwatched.join(", ")));
     }
     if *waiting > 0 || *dropped > 0 {
-        words.push_str(&format!("; {waiting} events wait, {dropped} were dropped"));
+        text.push_str(&format!("; {waiting} events queued, {dropped} dropped"));
     }
-    let sees = !eyes.is_empty() || *driver == XidWatch::NoGpus;
-    (if sees { HealthStatus::Healthy } else { HealthStatus::Unknown }, words)
+    let is_monitored = !watched.is_empty() || *driver == XidWatch::NoGpus;
+    (if is_monitored { HealthStatus::Healthy } else { HealthStatus::Unknown }, text)
 }
 
 #[cfg(test)]
@@ -162,7 +168,6 @@ mod tests {
         Err(GpuError("the driver hangs".to_owned()))
     }
 
-    /// Without it a node without GPUs would be replaced for ever, or one that lost a GPU kept.
     #[rstest]
     #[case(gpus(0), 0, HealthStatus::Healthy, HealthStatus::Healthy)]
     #[case(gpus(8), 8, HealthStatus::Healthy, HealthStatus::Healthy)]
@@ -171,7 +176,7 @@ mod tests {
     #[case(gpus(0), 8, HealthStatus::Unhealthy, HealthStatus::Unhealthy)]
     #[case(hung(), 8, HealthStatus::Unhealthy, HealthStatus::Unhealthy)]
     #[case(hung(), 0, HealthStatus::Healthy, HealthStatus::Unhealthy)]
-    fn judges_gpus(
+    fn boot_and_nvml_checks_compare_found_with_expected_gpus(
         #[case] sample: Result<Vec<GpuMetrics>, GpuError>,
         #[case] expected: usize,
         #[case] boot_status: HealthStatus,
@@ -187,7 +192,7 @@ mod tests {
     #[case(DriverFaultKind::VersionMismatch, 0, false, HealthStatus::Degraded)]
     #[case(DriverFaultKind::NotRunning, 8, true, HealthStatus::Degraded)]
     #[case(DriverFaultKind::NotRunning, 8, false, HealthStatus::Unhealthy)]
-    fn missing_driver_is_unhealthy_only_if_gpus_are_expected_and_boot_is_over(
+    fn missing_driver_is_unhealthy_only_after_boot_when_gpus_are_expected(
         #[case] kind: DriverFaultKind,
         #[case] expected_gpus: usize,
         #[case] is_booting: bool,
@@ -195,47 +200,47 @@ mod tests {
     ) {
         let reason = "the cause".to_owned();
         let down = DriverDown { reason, is_installed: true, is_booting, expected_gpus };
-        let (judged, message) = no_driver(kind, &down);
-        assert_eq!(judged, status);
+        let (actual, message) = no_driver(kind, &down);
+        assert_eq!(actual, status);
         assert!(message.ends_with("the cause"), "{message}");
     }
 
-    /// Without it a node whose XIDs go unseen would be called healthy, or lost events stay a secret.
     #[test]
-    fn is_honest_about_xids() {
+    fn xid_check_reports_unavailable_sources_and_dropped_events() {
         use HealthStatus::{Healthy, Unknown};
-        let no_right = || "no right to".to_owned();
+        let denied = || "permission denied".to_owned();
         let table = [
             (XidWatch::NoGpus, LogWatch::Off, 0, Healthy, "no GPUs"),
-            (XidWatch::NoGpus, LogWatch::Blind(no_right()), 0, Healthy, "no GPUs"),
-            (XidWatch::Watching, LogWatch::Off, 0, Healthy, "watching the driver's events"),
+            (XidWatch::NoGpus, LogWatch::Blind(denied()), 0, Healthy, "no GPUs"),
+            (XidWatch::Watching, LogWatch::Off, 0, Healthy, "watching driver events"),
             (
                 XidWatch::Watching,
-                LogWatch::Blind(no_right()),
+                LogWatch::Blind(denied()),
                 0,
                 Healthy,
-                "watching the driver's events; not the kernel log: no right to",
+                "watching driver events; cannot watch the kernel log: permission denied",
             ),
             (
-                XidWatch::Blind(no_right()),
+                XidWatch::Blind(denied()),
                 LogWatch::Watching { lost: 5 },
                 2,
                 Healthy,
-                "watching the kernel log (5 lines were overwritten unread); not the driver's events: no right to; \
-                 3 events wait, 2 were dropped",
+                "watching the kernel log (5 lines were overwritten before they were read); \
+                 cannot watch driver events: permission denied; 3 events queued, 2 dropped",
             ),
             (
-                XidWatch::Blind(no_right()),
+                XidWatch::Blind(denied()),
                 LogWatch::Off,
                 0,
                 Unknown,
-                "XIDs of this node go unseen; not the driver's events: no right to",
+                "XIDs are not monitored on this node; cannot watch driver events: permission \
+                 denied",
             ),
         ];
-        for (driver, log, dropped, status, words) in table {
+        for (driver, log, dropped, status, text) in table {
             let waiting = if dropped > 0 { 3 } else { 0 };
             let view = XidView { driver, log, waiting, dropped };
-            assert_eq!(xid(&view), (status, words.to_owned()));
+            assert_eq!(xid(&view), (status, text.to_owned()));
         }
     }
 }

@@ -3,33 +3,36 @@ use std::time::Duration;
 use super::{
     AgentError,
     gpu::{Counters, GpuEvents},
-    outbox::{NotAdded, Seen, Sighting},
+    outbox::{EventBatch, EventSource, NotAdded},
     shared::Shared,
     system::boot_id,
 };
 
-/// How often the source of the GPUs is asked for news.
+/// Interval at which the GPU source is polled for events.
 const COLLECT_EVERY: Duration = Duration::from_millis(500);
 
-/// Takes what the GPUs have to tell into the outbox, whatever the group and the other loops wait for.
+/// Moves GPU events into the outbox, independently of the other loops and of the connection to the
+/// group.
 struct Collector {
     counters: Counters,
-    /// What found no place on the way to the disk.
-    held_up: Option<Box<Sighting>>,
+    /// A batch that the outbox rejected because its write queue was full. It is retried on the next
+    /// poll.
+    pending: Option<Box<EventBatch>>,
 }
 
-/// Collects until the agent stops, or ends it where nothing can be kept any more.
+/// Collects GPU events until the agent stops. Stops the agent if the outbox's writer thread has
+/// exited.
 pub(super) async fn run(shared: &Shared) {
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
     let counters = Counters::resume(shared.outbox.counters(), boot);
-    let mut collector = Collector { counters, held_up: None };
+    let mut collector = Collector { counters, pending: None };
     loop {
         collector.collect(shared);
         if shared.outbox.has_ended() {
             return shared.fail(AgentError::EventsNotKept);
         }
         if !shared.pause(COLLECT_EVERY).await {
-            // What came since goes to the disk as well.
+            // Persist the events that arrived since the last poll before exiting.
             return collector.collect(shared);
         }
     }
@@ -37,17 +40,17 @@ pub(super) async fn run(shared: &Shared) {
 
 impl Collector {
     fn collect(&mut self, shared: &Shared) {
-        let sighting = self.held_up.take().unwrap_or_else(|| Box::new(self.look(shared)));
-        // Where the disk hangs the source keeps what it can, and counts what it cannot.
-        if let Err(NotAdded::Full(sighting)) = shared.outbox.try_add(*sighting) {
-            self.held_up = Some(sighting);
+        let batch = self.pending.take().unwrap_or_else(|| Box::new(self.poll(shared)));
+        // While the disk hangs, the GPU source buffers new events and counts those that it drops.
+        if let Err(NotAdded::Full(batch)) = shared.outbox.try_add(*batch) {
+            self.pending = Some(batch);
         }
     }
 
-    fn look(&mut self, shared: &Shared) -> Sighting {
+    fn poll(&mut self, shared: &Shared) -> EventBatch {
         let GpuEvents { mut events, dropped, readings } = shared.probe.source().take_news();
         events.extend(readings.iter().flat_map(|reading| self.counters.read(reading)));
         let counters = self.counters.take_changed();
-        Sighting { events, dropped, counters, ..Sighting::by(Seen::Driver) }
+        EventBatch { events, dropped, counters, ..EventBatch::by(EventSource::Driver) }
     }
 }

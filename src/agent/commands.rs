@@ -9,28 +9,29 @@ use navarch_proto::api::{
 };
 
 use super::{
-    memory::{CommandMemory, Outcome, Recall},
-    pace::Pace,
+    backoff::RetryBackoff,
+    command_history::{CommandHistory, CommandStatus, Outcome},
     repair,
     shared::Shared,
 };
 
-/// How long a poll waits for work: the longest that a group allows.
+/// Long-poll timeout for commands. This is the maximum that the group allows.
 const POLL: Duration = Duration::from_secs(30);
-/// A poll that came back sooner without work, or failed, is followed by a pause.
-const QUICK: Duration = Duration::from_secs(1);
-/// Pauses after polls that achieved nothing, and after acknowledgements that did not get through.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
-/// Pauses after polls that failed: when a replica ends, all polls that wait on it fail at once, and must not meet the
-/// others at once.
-const FAILED_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
-/// What an acknowledgement under way gets when the agent stops.
-const LAST_WORDS: Duration = Duration::from_millis(1_500);
+/// A poll that returns no commands in less than this time is followed by a backoff.
+const MIN_POLL_DURATION: Duration = Duration::from_secs(1);
+/// Initial and maximum backoff after a poll that returned early or a failed acknowledgment.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
+/// Initial and maximum backoff after a failed poll. When a replica exits, all its pending polls
+/// fail together, and their retries must not hit the other replicas simultaneously.
+const FAILURE_BACKOFF_RANGE: (Duration, Duration) =
+    (Duration::from_secs(5), Duration::from_secs(30));
+/// Time that an in-flight acknowledgment has to complete when the agent stops.
+const SHUTDOWN_GRACE: Duration = Duration::from_millis(1_500);
 
-/// Takes commands until the agent stops, one after the other in the order they were delivered.
-pub(super) async fn run(shared: &Shared, mut memory: CommandMemory) {
-    let mut idle = Pace::new(PAUSES.0, PAUSES.1);
-    let mut failing = Pace::new(FAILED_PAUSES.0, FAILED_PAUSES.1);
+/// Polls for commands and executes them sequentially, in delivery order, until the agent stops.
+pub(super) async fn run(shared: &Shared, mut history: CommandHistory) {
+    let mut idle = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
+    let mut failing = RetryBackoff::new(FAILURE_BACKOFF_RANGE.0, FAILURE_BACKOFF_RANGE.1);
     loop {
         let started = shared.clock.now();
         let Some(polled) = shared.until_stopped(poll(shared)).await else {
@@ -41,8 +42,8 @@ pub(super) async fn run(shared: &Shared, mut memory: CommandMemory) {
             Some(commands) => {
                 failing.succeeded();
                 let useful = match commands.is_empty() {
-                    true => shared.clock.now().since(started) >= QUICK,
-                    false => carry_out(shared, &mut memory, commands).await,
+                    true => shared.clock.now().since(started) >= MIN_POLL_DURATION,
+                    false => execute_all(shared, &mut history, commands).await,
                 };
                 if useful {
                     idle.succeeded()
@@ -59,7 +60,7 @@ pub(super) async fn run(shared: &Shared, mut memory: CommandMemory) {
     }
 }
 
-/// Waits for commands; none when the call failed.
+/// Long-polls for commands. Returns `None` if the call failed.
 async fn poll(shared: &Shared) -> Option<Vec<NodeCommand>> {
     let registrations = shared.settings().registrations;
     let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
@@ -70,92 +71,100 @@ async fn poll(shared: &Shared) -> Option<Vec<NodeCommand>> {
             if shared.is_unknown(&error) {
                 shared.may_be_forgotten(registrations, error.retry_after());
             }
-            tracing::debug!(node = shared.config.node_id, %error, "no commands");
+            tracing::debug!(node = shared.config.node_id, %error, "command poll failed");
             None
         }
     }
 }
 
-/// Carries the commands out; `false` when one could not be acknowledged and will be delivered again.
-async fn carry_out(
+/// Executes and acknowledges the commands. Returns `false` if an acknowledgment failed, in which
+/// case that command will be redelivered.
+async fn execute_all(
     shared: &Shared,
-    memory: &mut CommandMemory,
+    history: &mut CommandHistory,
     commands: Vec<NodeCommand>,
 ) -> bool {
     for command in commands {
         if shared.stop.is_cancelled() {
             return true;
         }
-        let Some(outcome) = outcome(shared, memory, &command).await else {
+        let Some(outcome) = outcome(shared, history, &command).await else {
             return true;
         };
         if let Err(error) = acknowledge(shared, &command, outcome).await {
             let id = &command.command_id;
-            tracing::warn!(command = id, %error, "not acknowledged, will be delivered again");
-            // Those behind it wait: the order of a node's commands is kept.
+            tracing::warn!(command = id, %error, "failed to acknowledge command; it will be redelivered");
+            // Skip the remaining commands to preserve the execution order.
             return false;
         }
         if command.r#type() == NodeCommandType::Terminate {
-            tracing::info!(command = command.command_id, "told to terminate: the agent stops");
+            tracing::info!(
+                command = command.command_id,
+                "received terminate command; stopping the agent"
+            );
             shared.stop.cancel();
         }
     }
     true
 }
 
-/// What came of the command, now or when it was delivered before; none: the agent stops, and the next one goes on with it.
+/// Executes the command, or returns its stored outcome if it was redelivered. Returns `None` if the
+/// agent is stopping and the next agent process will resume the command.
 async fn outcome(
     shared: &Shared,
-    memory: &mut CommandMemory,
+    history: &mut CommandHistory,
     command: &NodeCommand,
 ) -> Option<Outcome> {
     let id = &command.command_id;
     let repair = repair::of(command);
-    match memory.recall(id) {
-        Recall::Done(outcome) => return Some(outcome),
-        // A repair can be made again, and is half done otherwise.
-        Recall::Interrupted if repair.is_none() => {
-            let text = "the agent ended while it carried this command out; it was not begun again";
+    match history.status(id) {
+        CommandStatus::Done(outcome) => return Some(outcome),
+        // Only repairs are resumed: they are safe to repeat and would otherwise be left half done.
+        CommandStatus::Interrupted if repair.is_none() => {
+            let text = "the agent exited while running this command; the command was not restarted";
             return Some(Outcome::failed(text));
         }
-        Recall::Interrupted | Recall::New => {}
+        CommandStatus::Interrupted | CommandStatus::New => {}
     }
     let restarted = Box::pin(repair::after_restart(shared, command));
     if let Some(restarted) = shared.until_stopped(restarted).await? {
         return Some(restarted);
     }
-    let elapsed = match memory.begin(id, shared.clock.wall_ms()) {
+    let elapsed = match history.begin(id, shared.clock.wall_ms()) {
         Ok(elapsed) => elapsed,
         Err(error) => {
             return Some(Outcome::failed(format!(
-                "not begun, because it could not be remembered in --state-dir: {error}"
+                "command not started: cannot record it in --state-dir: {error}"
             )));
         }
     };
-    tracing::info!(command = id, kind = ?command.r#type(), "carrying out");
+    tracing::info!(command = id, kind = ?command.r#type(), "executing command");
     let work = Box::pin(execute(shared, command, elapsed));
     let outcome = match shared.until_stopped(work).await {
         Some(outcome) => outcome,
-        // The restart of a machine ends its agent, too.
+        // A reboot also stops the agent, so an interrupted repair has not failed.
         None if repair.is_some() => return None,
-        None => Outcome::failed("the agent was stopped while it carried this command out"),
+        None => Outcome::failed("the agent was stopped while running this command"),
     };
-    if let Err(error) = memory.finish(id, &outcome) {
-        tracing::error!(command = id, %error, "the outcome is remembered in memory only");
+    if let Err(error) = history.finish(id, &outcome) {
+        tracing::error!(command = id, %error, "failed to persist the command outcome; keeping it in memory only");
     }
     Some(outcome)
 }
 
-/// Executes a command that first began `elapsed` ago, under an earlier agent.
+/// Executes a command. `elapsed` is the time since an earlier agent process first started the
+/// command, or zero for a new command.
 async fn execute(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> Outcome {
     match command.r#type() {
         NodeCommandType::RunDiagnostic => diagnose(shared, command, elapsed).await,
-        NodeCommandType::Terminate => Outcome::succeeded("the agent stops"),
+        NodeCommandType::Terminate => Outcome::succeeded("the agent is stopping"),
         NodeCommandType::Cordon | NodeCommandType::Drain | NodeCommandType::Uncordon => {
-            Outcome::failed("the control plane carries this out itself; nothing to do on the node")
+            Outcome::failed(
+                "the control plane executes this command itself; nothing to do on the node",
+            )
         }
         NodeCommandType::Unknown => Outcome::failed(format!(
-            "this agent does not know command type {}; it may be too old",
+            "unknown command type {}; this agent may be too old",
             command.r#type
         )),
     }
@@ -183,14 +192,14 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
         None => {
             let names: Vec<_> = allowed.keys().map(String::as_str).collect();
             Outcome::failed(format!(
-                "diagnostic {name:?} is not allowed on this node; name one of {} as name=...",
+                "diagnostic {name:?} is not allowed on this node; set name=... to one of {}",
                 names.join(", ")
             ))
         }
     }
 }
 
-/// Tells the group; a command that it no longer knows needs no telling.
+/// Reports a command's outcome to the group. A `NotFound` response counts as success.
 async fn acknowledge(
     shared: &Shared,
     command: &NodeCommand,
@@ -212,7 +221,7 @@ async fn acknowledge(
     let call = client.call::<AckCommand>(request, &options);
     let end = async {
         shared.stop.cancelled().await;
-        shared.clock.sleep(LAST_WORDS).await;
+        shared.clock.sleep(SHUTDOWN_GRACE).await;
     };
     tokio::select! {
         biased;
@@ -220,7 +229,7 @@ async fn acknowledge(
             Err(error) if error.failure() != Failure::NotFound => Err(error),
             Ok(_) | Err(_) => Ok(()),
         },
-        // It stays queued, and the next agent on this node answers for it.
+        // The command stays queued, and the next agent process on this node acknowledges it.
         () = end => Ok(()),
     }
 }

@@ -9,45 +9,49 @@ use super::{
     gpu::{GpuSource, NoGpus},
 };
 
-/// Who this node is and what its agent may do. [`AgentConfig::new`] fills in the usual values.
+/// The node's identity and the agent's settings. [`AgentConfig::new`] provides the defaults.
 #[derive(Clone)]
 pub struct AgentConfig {
-    /// The provider's own id of the machine, which is how a node meets its instance record.
+    /// The provider's ID for the machine. The group uses it to match the node to its instance
+    /// record.
     pub node_id: String,
-    /// Provider that the machine was rented from; may be empty.
+    /// Name of the provider that launched the machine. May be empty.
     pub provider: String,
-    /// Region; may be empty.
+    /// The machine's region. May be empty.
     pub region: String,
-    /// Zone; may be empty.
+    /// The machine's zone. May be empty.
     pub zone: String,
-    /// Instance type; may be empty.
+    /// The machine's instance type. May be empty.
     pub instance_type: String,
-    /// Becomes the label `pool`.
+    /// The node's pool, reported as the `pool` label.
     pub pool: Option<String>,
     /// Labels of the node.
     pub labels: BTreeMap<String, String>,
-    /// Address under which the node is reached from outside, where there is one.
+    /// The node's external IP address, if it has one.
     pub external_ip: Option<String>,
-    /// The GPUs of the node.
+    /// Source of the node's GPU inventory, metrics and events.
     pub gpus: Arc<dyn GpuSource>,
-    /// How many GPUs the node should have; fewer fail the `boot` check. None: as many as at the start.
+    /// Expected GPU count. The `boot` check fails if fewer are found. Defaults to the count at
+    /// startup.
     pub expected_gpus: Option<usize>,
-    /// Programs that `run_diagnostic` may start, by the name it uses.
+    /// Programs that a `run_diagnostic` command may run, keyed by diagnostic name.
     pub diagnostics: BTreeMap<String, Diagnostic>,
-    /// Limit of one diagnostic; 10 min by default.
+    /// Timeout for one diagnostic. Defaults to 10 minutes.
     pub diagnostic_timeout: Duration,
-    /// Where executed commands and health events are remembered over a restart; none: in memory only.
+    /// Directory that persists command history and health events across restarts. If `None`, they
+    /// are kept in memory only.
     pub state_dir: Option<PathBuf>,
-    /// How many health events are kept while no report gets through.
+    /// Limits on the health events that are queued while reports fail.
     pub outbox: OutboxBounds,
-    /// Where the kernel log is read for XIDs: `/dev/kmsg`, or a file of such lines. None: it is not.
+    /// Path from which XIDs are read: `/dev/kmsg` or a file in the same format. `None` disables
+    /// kernel log monitoring.
     pub kernel_log: Option<PathBuf>,
-    /// Where the kernel tells its figures: `/proc`.
+    /// Mount point of procfs, normally `/proc`.
     pub proc_dir: PathBuf,
 }
 
 impl AgentConfig {
-    /// A node without GPUs, labels and diagnostics.
+    /// Returns a configuration with no GPUs, labels or diagnostics.
     pub fn new(node_id: impl Into<String>) -> Self {
         Self {
             node_id: node_id.into(),
@@ -69,7 +73,8 @@ impl AgentConfig {
         }
     }
 
-    /// All labels: `pool` wins over a label of that name. One says which repairs the agent was given programs for.
+    /// Returns the configured labels, plus the `pool` label and a label that lists the supported
+    /// repairs. Both override configured labels of the same name.
     pub(super) fn all_labels(&self) -> BTreeMap<String, String> {
         let mut labels = self.labels.clone();
         let repairs = RepairAction::ALL.map(RepairAction::name).into_iter();
@@ -84,7 +89,8 @@ impl AgentConfig {
     }
 }
 
-/// Client options as agents want them: one replica each, few pings, and patience while the group is away.
+/// Returns client options for an agent: stick to one replica, send infrequent keepalives, and keep
+/// retrying while the group is unreachable.
 pub fn client_options(clock: Clock, spawner: Arc<dyn Spawner>) -> ClientOptions {
     ClientOptions {
         balance: Balance::Sticky,

@@ -1,5 +1,5 @@
-//! With what an agent speaks for its node: the token that it was started with, which others may have as well, until the group has
-//! taken a secret of the node's own.
+//! The agent's credential. The agent authenticates with its startup token, which may be shared with
+//! other nodes, until the group accepts a per-node secret.
 
 use std::{
     io,
@@ -14,133 +14,143 @@ use tonic::Code;
 
 use super::{AgentError, secret_files::SecretFiles};
 
-/// What an agent calls with.
+/// The credential that the agent uses for its calls to the group.
 pub(super) struct Credential {
     base: Client,
-    /// Percent-encoded.
+    /// The node ID, percent-encoded.
     node_id: String,
-    own: Option<Own>,
+    node_secret: Option<SecretState>,
 }
 
-struct Own {
+struct SecretState {
     files: SecretFiles,
-    speaking: RwLock<Speaking>,
+    current: RwLock<NodeSecret>,
 }
 
-/// The node's own secret.
+/// A per-node secret and a client that authenticates with it.
 #[derive(Clone)]
-pub(super) struct Speaking {
+pub(super) struct NodeSecret {
     pub(super) client: Client,
     pub(super) hash: Vec<u8>,
     secret: String,
-    /// The group takes it.
-    is_taken: bool,
+    /// Whether the group has accepted this secret.
+    is_accepted: bool,
 }
 
 impl Credential {
-    /// That of the node `node_id`, whose secret is kept in `folder`; without one it has none.
+    /// Loads or creates the node's secret in `folder`. Without a folder, only the startup token is
+    /// used.
     pub(super) fn open(
         base: Client,
         node_id: &str,
         folder: Option<&Path>,
     ) -> Result<Self, AgentError> {
         let node_id = utf8_percent_encode(node_id, NON_ALPHANUMERIC).to_string();
-        let mut credential = Self { base, node_id, own: None };
+        let mut credential = Self { base, node_id, node_secret: None };
         if let Some(folder) = folder {
             let unusable = |source| AgentError::StateDir { path: folder.to_owned(), source };
             let files = SecretFiles::new(folder);
-            let (secret, is_taken) = files.read_or_make().map_err(unusable)?;
-            let speaking = credential.speaking(secret, is_taken).map_err(unusable)?;
-            credential.own = Some(Own { files, speaking: RwLock::new(speaking) });
+            let (secret, is_accepted) = files.read_or_make().map_err(unusable)?;
+            let current = credential.with_secret(secret, is_accepted).map_err(unusable)?;
+            credential.node_secret = Some(SecretState { files, current: RwLock::new(current) });
         }
         Ok(credential)
     }
 
-    fn speaking(&self, secret: String, is_taken: bool) -> io::Result<Speaking> {
+    fn with_secret(&self, secret: String, is_accepted: bool) -> io::Result<NodeSecret> {
         let token = SecretString::from(format!("nvn_{secret}_{}", self.node_id));
         let client = self.base.with_token(&token).map_err(io::Error::other)?;
-        Ok(Speaking { client, hash: hash(&secret), secret, is_taken })
+        Ok(NodeSecret { client, hash: hash(&secret), secret, is_accepted })
     }
 
-    /// What calls are made with now.
+    /// Returns a client that authenticates with the active credential.
     pub(super) fn client(&self) -> Client {
-        match &self.own {
-            Some(own) if own.read().is_taken => own.read().client.clone(),
+        match &self.node_secret {
+            Some(node_secret) if node_secret.read().is_accepted => {
+                node_secret.read().client.clone()
+            }
             _ => self.base.clone(),
         }
     }
 
-    /// Whether that is the node's own secret.
-    pub(super) fn is_own(&self) -> bool {
-        self.own.as_ref().is_some_and(|own| own.read().is_taken)
+    /// Returns whether the active credential is the node secret.
+    pub(super) fn uses_node_secret(&self) -> bool {
+        self.node_secret.as_ref().is_some_and(|node_secret| node_secret.read().is_accepted)
     }
 
-    /// Whether a call failed because a replica does not know the node's own secret.
+    /// Returns whether a call failed because a replica rejected the node secret.
     pub(super) fn is_refused(&self, error: &CallError) -> bool {
-        self.is_own() && error.code() == Code::Unauthenticated
+        self.uses_node_secret() && error.code() == Code::Unauthenticated
     }
 
-    /// What the group is told of the secret; empty: there is none.
+    /// Returns the hash of the node secret to send to the group. It is empty if there is no secret.
     pub(super) fn hash(&self) -> Vec<u8> {
-        self.own.as_ref().map(|own| own.read().hash.clone()).unwrap_or_default()
+        self.node_secret
+            .as_ref()
+            .map(|node_secret| node_secret.read().hash.clone())
+            .unwrap_or_default()
     }
 
-    /// Goes on with the node's own secret, or with the token that the agent was started with.
-    pub(super) fn set_own(&self, is_taken: bool) {
-        let Some(own) = &self.own else { return };
-        if is_taken && let Err(error) = own.files.keep_offered() {
-            // It is the same text: after a restart it is only tried second.
-            tracing::warn!(%error, "the node's secret keeps its old name");
+    /// Switches to the node secret if the group accepted it, and to the startup token otherwise.
+    pub(super) fn set_secret_accepted(&self, is_accepted: bool) {
+        let Some(node_secret) = &self.node_secret else { return };
+        if is_accepted && let Err(error) = node_secret.files.keep_offered() {
+            // This failure is harmless: after a restart, the same secret is tried after the startup
+            // token.
+            tracing::warn!(%error, "failed to rename the file of the accepted node secret");
         }
-        own.write(|speaking| speaking.is_taken = is_taken);
+        node_secret.write(|current| current.is_accepted = is_accepted);
     }
 
-    /// The secrets before the present one, the newest first: a group that was restored knows one of them.
-    pub(super) fn earlier(&self) -> Vec<Speaking> {
-        let Some(own) = &self.own else { return Vec::new() };
-        let earlier = own.files.earlier().into_iter();
-        earlier.filter_map(|secret| self.speaking(secret, true).ok()).collect()
+    /// Returns the previous node secrets, newest first. A group that was restored from a backup may
+    /// accept one of them.
+    pub(super) fn earlier(&self) -> Vec<NodeSecret> {
+        let Some(node_secret) = &self.node_secret else { return Vec::new() };
+        let earlier = node_secret.files.earlier().into_iter();
+        earlier.filter_map(|secret| self.with_secret(secret, true).ok()).collect()
     }
 
-    /// Speaks with a secret of before again.
-    pub(super) fn return_to(&self, earlier: Speaking) {
-        let Some(own) = &self.own else { return };
-        if let Err(error) = own.files.replace(&earlier.secret) {
-            tracing::warn!(%error, "the node's secret is not kept; after a restart it is found again");
+    /// Makes a previous node secret the active one.
+    pub(super) fn return_to(&self, earlier: NodeSecret) {
+        let Some(node_secret) = &self.node_secret else { return };
+        if let Err(error) = node_secret.files.replace(&earlier.secret) {
+            tracing::warn!(%error, "failed to save the node secret; it will be recovered after a restart");
         }
-        own.write(|speaking| *speaking = earlier);
+        node_secret.write(|current| *current = earlier);
     }
 
-    /// Whether the node's own secret is to be replaced at `wall_ms`.
+    /// Returns whether the node secret is due for rotation at `wall_ms`.
     pub(super) fn is_due(&self, wall_ms: u64) -> bool {
-        self.own.as_ref().is_some_and(|own| own.read().is_taken && own.files.is_old(wall_ms))
+        self.node_secret.as_ref().is_some_and(|node_secret| {
+            node_secret.read().is_accepted && node_secret.files.is_old(wall_ms)
+        })
     }
 
-    /// The hash of the secret that the node will speak with next.
+    /// Returns the hash of the secret that the next rotation will activate.
     pub(super) fn next_hash(&self) -> io::Result<Vec<u8>> {
-        match &self.own {
-            Some(own) => own.files.next().map(|secret| hash(&secret)),
+        match &self.node_secret {
+            Some(node_secret) => node_secret.files.next().map(|secret| hash(&secret)),
             None => Ok(Vec::new()),
         }
     }
 
-    /// Speaks with that secret from now on.
-    pub(super) fn take_next(&self) -> io::Result<()> {
-        let Some(own) = &self.own else { return Ok(()) };
-        let next = self.speaking(own.files.next()?, true)?;
-        own.files.replace(&next.secret)?;
-        own.write(|speaking| *speaking = next);
+    /// Activates the next node secret.
+    pub(super) fn activate_next(&self) -> io::Result<()> {
+        let Some(node_secret) = &self.node_secret else { return Ok(()) };
+        let next = self.with_secret(node_secret.files.next()?, true)?;
+        node_secret.files.replace(&next.secret)?;
+        node_secret.write(|current| *current = next);
         Ok(())
     }
 }
 
-impl Own {
-    fn read(&self) -> RwLockReadGuard<'_, Speaking> {
-        self.speaking.read().unwrap_or_else(PoisonError::into_inner)
+impl SecretState {
+    fn read(&self) -> RwLockReadGuard<'_, NodeSecret> {
+        self.current.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self, change: impl FnOnce(&mut Speaking)) {
-        change(&mut self.speaking.write().unwrap_or_else(PoisonError::into_inner));
+    fn write(&self, change: impl FnOnce(&mut NodeSecret)) {
+        change(&mut self.current.write().unwrap_or_else(PoisonError::into_inner));
     }
 }
 

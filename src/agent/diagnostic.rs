@@ -5,40 +5,42 @@ use thiserror::Error;
 use tokio::process::Command;
 
 use super::{
+    command_history::{MAX_TEXT, Outcome, truncate},
     diagnostic_socket,
-    memory::{MAX_TEXT, Outcome, truncate},
 };
 
-/// The id of the node command, for programs that leave a trace of their own.
+/// Environment variable that passes the node command's ID to a diagnostic, for use in its logs.
 const ID_VARIABLE: &str = "NAVARCH_COMMAND_ID";
-/// What a program gets of the agent's environment: nothing that could be a secret.
+/// Environment variables that a diagnostic inherits from the agent. None of them can contain a
+/// secret.
 const KEPT_VARIABLES: [&str; 6] = ["PATH", "HOME", "LANG", "LC_ALL", "TZ", "LD_LIBRARY_PATH"];
 
-/// A program that `run_diagnostic` may start. Nothing of the node command becomes an argument, so whoever
-/// issues one can choose among the programs and no more; its id is in `NAVARCH_COMMAND_ID`.
+/// A program that a `run_diagnostic` command may run. No part of the command becomes an argument,
+/// so the caller can only choose among the configured programs. The command ID is passed in
+/// `NAVARCH_COMMAND_ID`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
     /// The program's absolute path.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The program's arguments.
     pub arguments: Vec<String>,
 }
 
-/// A text that names no diagnostic.
+/// Error returned for a malformed diagnostic specification.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "{given:?} names no diagnostic; write NAME=/path/to/program, arguments after it separated by spaces"
+    "invalid diagnostic {given:?}; use NAME=/path/to/program, followed by space-separated \
+     arguments"
 )]
 pub struct BadDiagnostic {
     given: String,
 }
 
 impl Diagnostic {
-    /// Reads `NAME=/path/to/program ARGUMENT...`.
+    /// Parses `NAME=/path/to/program ARGUMENT...`.
     ///
     /// # Errors
-    ///
-    /// There is no name or no absolute path.
+    /// Fails if the name is missing or the path is not absolute.
     pub fn parse(given: &str) -> Result<(String, Self), BadDiagnostic> {
         let bad = || BadDiagnostic { given: given.to_owned() };
         let (name, line) = given.split_once('=').ok_or_else(bad)?;
@@ -49,11 +51,12 @@ impl Diagnostic {
         Ok((name.trim().to_owned(), diagnostic))
     }
 
-    /// Runs the program to its end, or kills it at the limit, with whatever it started in turn unless that left its
-    /// process group. Output and error text are bounded; what is over the bound is read and dropped so that the program
-    /// goes on. It runs in the root directory, with a few variables of the agent's environment.
+    /// Runs the program until it exits or times out, and then kills its process group. Output
+    /// beyond the size limit is read and discarded, so that the program does not block. The program
+    /// runs in `/` with a minimal environment.
     ///
-    /// A socket in the place of a program is asked for the diagnostic by its name, with the arguments behind it.
+    /// If the path is a Unix socket, sends the diagnostic's name and arguments to that socket
+    /// instead.
     pub(super) async fn run(
         &self,
         name: &str,
@@ -63,7 +66,8 @@ impl Diagnostic {
         if diagnostic_socket::is_socket(&self.program) {
             let words: Vec<_> =
                 std::iter::once(name).chain(self.arguments.iter().map(String::as_str)).collect();
-            return diagnostic_socket::ask(&self.program, &words.join(" "), (clock, limit)).await;
+            return diagnostic_socket::request(&self.program, &words.join(" "), (clock, limit))
+                .await;
         }
         let kept = KEPT_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         let mut command = Command::new(&self.program);
@@ -126,9 +130,8 @@ mod tests {
 
     const LONG: Duration = Duration::from_secs(30);
 
-    /// Without it an operator would not see what a diagnostic said, or that it failed.
     #[tokio::test]
-    async fn the_outcome_has_output_error_and_status() {
+    async fn outcome_contains_stdout_stderr_and_exit_status() {
         let good = shell("echo fine; echo note >&2", LONG).await;
         assert_eq!((good.succeeded, &*good.output, &*good.error), (true, "fine\n", "note\n"));
         let bad = shell("echo trouble >&2; exit 3", LONG).await;
@@ -136,24 +139,21 @@ mod tests {
         assert!(bad.error.contains("3") && bad.error.contains("trouble"), "{}", bad.error);
     }
 
-    /// Without it a talkative program could fill the agent's memory, or block on a full pipe.
     #[tokio::test]
-    async fn output_is_bounded_and_the_program_goes_on() {
+    async fn large_output_is_truncated_without_blocking_the_program() {
         let outcome = shell("head -c 1000000 /dev/zero | tr '\\0' x; exit 0", LONG).await;
         assert!(outcome.succeeded, "{}", outcome.error);
         assert_eq!(outcome.output.len(), MAX_TEXT);
     }
 
-    /// Without it a program that hangs would hold up every later command.
     #[tokio::test]
-    async fn a_program_over_its_limit_is_killed() {
+    async fn diagnostic_is_killed_on_timeout() {
         let outcome = shell("exec sleep 600", Duration::from_millis(50)).await;
         assert!(outcome.error.contains("killed"), "{}", outcome.error);
     }
 
-    /// Without it what a program starts would go on for ever, one more with each command.
     #[tokio::test]
-    async fn what_a_program_started_ends_with_it() {
+    async fn child_processes_are_killed_when_diagnostic_ends() {
         let directory = tempfile::tempdir().unwrap();
         let trace = directory.path().join("trace");
         let loops = format!("while :; do echo x >> {}; sleep 0.01; done", trace.display());
@@ -165,7 +165,7 @@ mod tests {
             let outcome = shell(&script, limit).await;
             assert!(outcome.error.contains(words), "{}", outcome.error);
             let size = || std::fs::metadata(&trace).unwrap().len();
-            // The kernel may take a moment to end it.
+            // The kernel may need a moment to kill the child process.
             Clock::system().sleep(Duration::from_millis(200)).await;
             let before = size();
             Clock::system().sleep(Duration::from_millis(200)).await;
@@ -173,19 +173,17 @@ mod tests {
         }
     }
 
-    /// Without it a program would see the agent's token, or could not say which command it ran for.
     #[tokio::test]
-    async fn the_environment_is_the_programs_own() {
+    async fn diagnostic_gets_command_id_but_not_agent_environment() {
         let outcome = shell("env; pwd", LONG).await;
         assert!(outcome.output.contains("NAVARCH_COMMAND_ID=command-7\n"), "{}", outcome.output);
         assert!(outcome.output.ends_with("\n/\n"), "{}", outcome.output);
-        // Cargo sets many for its tests.
+        // Cargo sets many `CARGO*` variables in the test process.
         assert!(!outcome.output.contains("CARGO"), "{}", outcome.output);
     }
 
-    /// Without it a relative path would start whatever lies in the working directory.
     #[test]
-    fn reads_the_allow_list() {
+    fn diagnostic_spec_requires_name_and_absolute_path() {
         let (name, diagnostic) = Diagnostic::parse("dcgm=/usr/bin/dcgmi diag -r 1").unwrap();
         assert_eq!(name, "dcgm");
         assert_eq!(diagnostic.program, PathBuf::from("/usr/bin/dcgmi"));

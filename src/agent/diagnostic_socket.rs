@@ -6,23 +6,29 @@ use tokio::{
     net::UnixStream,
 };
 
-use super::memory::{MAX_TEXT, Outcome, truncate};
+use super::command_history::{MAX_TEXT, Outcome, truncate};
 
-/// How the last line of an answer begins.
+/// Prefix of the last line of a socket's response, which carries the exit status.
 const STATUS: &str = "exit ";
 
-/// Whether a diagnostic's path is a socket, behind which somebody has rights that the agent lacks.
+/// Returns whether a diagnostic's path is a Unix socket. A socket lets a privileged helper run
+/// diagnostics for an unprivileged agent.
 pub(super) fn is_socket(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| found.file_type().is_socket())
 }
 
-/// Writes what is asked for as a line, and reads the answer to its end: text, and `exit STATUS` as its last line.
-pub(super) async fn ask(path: &Path, line: &str, (clock, limit): (&Clock, Duration)) -> Outcome {
+/// Sends a one-line request and reads the response until EOF. The response is text whose last line
+/// is `exit STATUS`.
+pub(super) async fn request(
+    path: &Path,
+    line: &str,
+    (clock, limit): (&Clock, Duration),
+) -> Outcome {
     let shown = path.display();
     match clock.timeout(limit, exchange(path, line)).await {
         Ok(Ok(answer)) => outcome(&answer),
-        Ok(Err(error)) => Outcome::failed(format!("{shown} cannot be asked: {error}")),
-        Err(_) => Outcome::failed(format!("{shown} did not answer within {limit:?}")),
+        Ok(Err(error)) => Outcome::failed(format!("request to {shown} failed: {error}")),
+        Err(_) => Outcome::failed(format!("{shown} did not respond within {limit:?}")),
     }
 }
 
@@ -36,7 +42,7 @@ async fn exchange(path: &Path, line: &str) -> io::Result<String> {
             return Ok(String::from_utf8_lossy(&answer).into_owned());
         }
         answer.extend_from_slice(&buffer[..read]);
-        // Its end says what came of it.
+        // Keep the end of the response, because it contains the exit status.
         let surplus = answer.len().saturating_sub(MAX_TEXT);
         answer.drain(..surplus);
     }
@@ -51,7 +57,7 @@ fn outcome(answer: &str) -> Outcome {
         Some(status) => {
             Outcome { succeeded: false, error: format!("exit status {status}: {output}"), output }
         }
-        None => Outcome::failed(format!("the answer ended without a status: {text}")),
+        None => Outcome::failed(format!("the response ended without an exit status: {text}")),
     }
 }
 
@@ -59,9 +65,8 @@ fn outcome(answer: &str) -> Outcome {
 mod tests {
     use super::*;
 
-    /// Without it a repair that was broken off would count as made.
     #[test]
-    fn the_last_line_is_the_status() {
+    fn socket_response_succeeds_only_if_last_line_is_exit_zero() {
         let good = outcome("GPU 0 was reset\nAll done.\nexit 0\n");
         assert_eq!((good.succeeded, &*good.output), (true, "GPU 0 was reset\nAll done."));
         assert!(outcome("exit 0\n").succeeded);

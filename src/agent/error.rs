@@ -3,53 +3,58 @@ use std::{io, path::PathBuf};
 use navarch_client::CallError;
 use thiserror::Error;
 
-/// Why an agent ended without being told to.
+/// An error that stops the agent.
 #[derive(Debug, Error)]
 pub enum AgentError {
     /// The configuration has no node id.
-    #[error("the node id is empty; give --node-id, the provider's own id of this machine")]
+    #[error("the node id is empty; set --node-id to the provider's id for this machine")]
     NoNodeId,
-    /// The group will not have this node, and asking again will not help.
+    /// The group permanently rejected the node's registration.
     #[error(
         "node {node_id} cannot register: {source}; check the node id and NAVARCH_AUTH_TOKEN or NAVARCH_AGENT_TOKEN"
     )]
     Refused {
-        /// The node.
+        /// The ID of the rejected node.
         node_id: String,
-        /// The answer.
+        /// The error that the group returned.
         source: CallError,
     },
-    /// The directory for executed commands and health events cannot be used.
+    /// The state directory cannot be read or written.
     #[error(
-        "cannot keep executed commands and health events in {path}: {source}; name a writable directory with --state-dir"
+        "cannot store command history and health events in {path}: {source}; set --state-dir to \
+         a writable directory"
     )]
     StateDir {
-        /// The file.
+        /// The file or directory that could not be accessed.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Somebody else has the directory.
-    #[error("another agent uses {path}; end it first, or name another directory with --state-dir")]
+    /// Another agent process has locked the state directory.
+    #[error(
+        "another agent uses {path}; stop it first, or set --state-dir to a different directory"
+    )]
     StateDirTaken {
-        /// The directory.
+        /// The locked state directory.
         path: PathBuf,
     },
-    /// A file of executed commands that is not one.
+    /// The command history file is corrupt.
     #[error(
-        "{path} is no list of executed commands: {problem}; move it away, but know that commands still queued for this node may then run twice"
+        "command history {path} is corrupt: {problem}; move the file away to continue (commands \
+         still queued for this node may then run twice)"
     )]
     State {
-        /// The file.
+        /// Path of the command history file.
         path: PathBuf,
-        /// What is wrong.
+        /// The parse error.
         problem: String,
     },
-    /// The thread that keeps health events has ended. What is in memory is reported no more, but an agent that went on would
-    /// lose all that comes; one that is started anew reads the kernel log and the GPUs' counters from where this one kept
-    /// them last.
+    /// The thread that persists health events has exited. The agent stops, because it would lose
+    /// all further events. Events that are only in memory are lost, but a restarted agent resumes
+    /// from the last persisted kernel log position and GPU counters.
     #[error(
-        "the thread that keeps health events in --state-dir has ended, so that none can be kept; start the agent anew"
+        "the thread that writes health events to --state-dir has exited, so events cannot be \
+         stored; restart the agent"
     )]
     EventsNotKept,
     /// A thread for the GPU driver, the kernel log or the health events could not be started.

@@ -6,55 +6,57 @@ use navarch_proto::api::{HealthCheckResult, HealthEvent, ReportHealthRequest};
 use tonic::Code;
 
 use super::{
+    backoff::RetryBackoff,
     checks::check_all,
     outbox::Batch,
-    pace::Pace,
     shared::{Shared, jittered},
 };
 
-/// Most events in one report.
+/// Maximum number of events in one health report.
 const MAX_BATCH: usize = 500;
-/// What comes within this time after an event goes with it.
+/// Events that arrive within this time after an event are sent in the same report.
 const COALESCE: Duration = Duration::from_millis(200);
-/// Limit of one report: a repeat carries the same events under the same id.
-const LONGEST_CALL: Duration = Duration::from_secs(5);
-/// Replicas that are asked for one report, at most: a whole fleet that waits for the group must not meet it at once.
+/// Timeout for one health report. A retry sends the same events with the same request ID.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of replicas tried per report. This limits the load when a whole fleet reconnects
+/// after an outage.
 const TRIES: u32 = 3;
-/// Pauses between reports of events that do not get through: a few seconds at first, then about a minute.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
+/// Initial and maximum backoff after a failed event report.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
 
-/// What the loop knows between two reports.
-struct Rounds {
-    /// When the checks are due.
+/// State of the health reporting loop.
+struct Reporter {
+    /// When the next health checks are due.
     due: Instant,
-    /// Events are not tried again before.
+    /// Earliest time at which a failed event report is retried.
     not_before: Instant,
-    pace: Pace,
+    backoff: RetryBackoff,
     first: bool,
 }
 
-/// Reports until the agent stops: the checks once an interval, events soon after they are seen.
+/// Reports health until the agent stops. Checks are reported once per interval, and events shortly
+/// after they occur.
 pub(super) async fn run(shared: &Shared) {
     let now = shared.clock.now();
-    let pace = Pace::new(PAUSES.0, PAUSES.1);
-    let mut rounds = Rounds { due: now, not_before: now, pace, first: true };
-    while shared.until_stopped(rounds.next(shared)).await.is_some() {}
+    let backoff = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
+    let mut reporter = Reporter { due: now, not_before: now, backoff, first: true };
+    while shared.until_stopped(reporter.next(shared)).await.is_some() {}
 }
 
-impl Rounds {
-    /// Reports what is to be reported, and waits for more.
+impl Reporter {
+    /// Sends the reports that are due, and then waits for new events or the next deadline.
     async fn next(&mut self, shared: &Shared) {
         let now = shared.clock.now();
         let checks_due = now >= self.due;
         if shared.outbox.counts().0 > 0 && (checks_due || now >= self.not_before) {
-            // Before the checks, which a driver that hangs holds up.
-            let got_through = report_events(shared).await;
-            self.not_before = match got_through {
+            // Report events first, because a hung driver delays the checks.
+            let delivered = report_events(shared).await;
+            self.not_before = match delivered {
                 true => {
-                    self.pace.succeeded();
+                    self.backoff.succeeded();
                     shared.clock.now()
                 }
-                false => shared.clock.now() + self.pace.failed(rand::random()),
+                false => shared.clock.now() + self.backoff.failed(rand::random()),
             };
         }
         if checks_due {
@@ -70,13 +72,14 @@ impl Rounds {
         };
         tokio::select! {
             () = shared.clock.sleep_until(next) => {}
-            () = shared.outbox.news() => shared.clock.sleep(COALESCE).await,
+            () = shared.outbox.added() => shared.clock.sleep(COALESCE).await,
         }
     }
 }
 
-/// Reports the oldest events; whether there are none, or they were acknowledged. They go alone: a repeat under the same
-/// request id is answered from memory, and what else it carried would be lost.
+/// Reports the oldest queued events. Returns `true` if they were acknowledged or the queue is
+/// empty. Events are sent without check results, because the group deduplicates a retry by request
+/// ID and would discard any new results in it.
 async fn report_events(shared: &Shared) -> bool {
     let Some(batch) = shared.outbox.batch(MAX_BATCH) else { return true };
     let events = batch.events.clone();
@@ -94,14 +97,14 @@ async fn report_events(shared: &Shared) -> bool {
     }
 }
 
-/// Runs the checks and reports them as they are now, under an id of their own.
+/// Runs the health checks and reports the results under a new request ID.
 async fn report_checks(shared: &Shared) {
     if shared.is_resetting_gpus() {
         return;
     }
     let results = check_all(shared, &shared.settings()).await;
     if !results.is_empty() {
-        // The next ones tell more than a repetition of these.
+        // Do not retry a failed report, because the next check results supersede it.
         let _ = report(shared, (results, Vec::new()), None).await;
     }
 }
@@ -113,7 +116,7 @@ async fn report(
 ) -> Result<(), CallError> {
     let registrations = shared.settings().registrations;
     let request = ReportHealthRequest { node_id: shared.config.node_id.clone(), results, events };
-    let options = CallOptions { request_id, tries: TRIES, ..CallOptions::within(LONGEST_CALL) };
+    let options = CallOptions { request_id, tries: TRIES, ..CallOptions::within(CALL_TIMEOUT) };
     let answer = shared.client().call::<ReportHealth>(request, &options).await;
     match &answer {
         Ok(answer) => {
@@ -123,13 +126,13 @@ async fn report(
             shared.may_be_forgotten(registrations, error.retry_after());
         }
         Err(error) => {
-            tracing::warn!(node = shared.config.node_id, %error, "health not reported");
+            tracing::warn!(node = shared.config.node_id, %error, "failed to report health");
         }
     }
     answer.map(drop)
 }
 
-/// Whether the same events would be refused for ever.
+/// Returns whether the error is permanent, so that resending the same events would fail again.
 fn is_refused(error: &CallError) -> bool {
     matches!(error, CallError::TooLarge { .. }) || error.code() == Code::InvalidArgument
 }
@@ -137,6 +140,6 @@ fn is_refused(error: &CallError) -> bool {
 fn refused(shared: &Shared, batch: &Batch, error: &CallError) {
     if let Some(event) = shared.outbox.refused(batch) {
         let (id, message) = (&event.event_id, &event.message);
-        tracing::error!(event = id, message, %error, "the group refuses a health event; it is dropped");
+        tracing::error!(event = id, message, %error, "the group rejected a health event; dropping it");
     }
 }

@@ -1,4 +1,5 @@
-//! Beats, and when the next one is due; public for programs that beat as agents do.
+//! The heartbeat loop and its timing. The module is public so that load generators can use the same
+//! timing as agents.
 
 use std::time::Duration;
 
@@ -13,28 +14,35 @@ use super::{
     system::System,
 };
 
-/// Longest time for one heartbeat: a later one tells more. All beats that wait for a leader arrive when there is one, so
-/// this is how much of a fleet's beats come together after an outage; a node is lost after three intervals without one.
+/// Timeout for one heartbeat. Heartbeats that wait for a leader all arrive when one is elected, so
+/// this timeout bounds the burst after an outage. A node is considered lost after three intervals
+/// without a heartbeat.
 pub const LONGEST_CALL: Duration = Duration::from_secs(1);
-/// Beats that failed in a row before a person is told: one may meet an election.
-const TOLD_AFTER: u32 = 3;
-/// Another call was told that the node is not known: whether that is so, and what to do, a heartbeat is told within this
-/// time.
-const DOUBT: Duration = Duration::from_secs(10);
+/// Number of consecutive heartbeat failures before a warning is logged. A single failure is normal
+/// during an election.
+const WARN_AFTER_FAILURES: u32 = 3;
+/// Maximum delay of the next heartbeat after another call reported the node as unknown. The
+/// heartbeat's response determines whether the node must re-register.
+const REGISTRATION_CHECK_DELAY: Duration = Duration::from_secs(10);
 
-/// Beats until the agent stops.
+/// Sends heartbeats until the agent stops.
 pub(super) async fn run(shared: &Shared) {
     let mut system = System::new(shared.config.proc_dir.clone());
-    let beat = |failures| {
-        let figures = (system.cpu_percent(), system.memory_percent());
-        beat(shared, figures, failures)
+    let send_heartbeat = |failures| {
+        let usage = (system.cpu_percent(), system.memory_percent());
+        send_heartbeat(shared, usage, failures)
     };
-    keep_time(shared, beat).await;
+    run_schedule(shared, send_heartbeat).await;
 }
 
-/// Calls `beat` until the agent stops, with how often it failed in a row; it says whether it was answered. At once, then
-/// after a random part of the interval so that nodes started together spread out, then once an interval.
-async fn keep_time<F: Future<Output = bool>>(shared: &Shared, mut beat: impl FnMut(u32) -> F) {
+/// Calls `send_heartbeat` on schedule until the agent stops. The callback receives the number of
+/// consecutive failures and returns whether it succeeded. The first call is immediate. The second
+/// follows after a random part of the interval, to spread out nodes that started together. Later
+/// calls follow once per interval.
+async fn run_schedule<F: Future<Output = bool>>(
+    shared: &Shared,
+    mut send_heartbeat: impl FnMut(u32) -> F,
+) {
     let mut due = shared.clock.now();
     let mut first = true;
     let mut failures = 0;
@@ -42,8 +50,8 @@ async fn keep_time<F: Future<Output = bool>>(shared: &Shared, mut beat: impl FnM
         let wait = async {
             tokio::select! {
                 () = shared.clock.sleep_until(due) => {}
-                () = shared.doubts() => {
-                    let soon = shared.clock.now() + jittered(DOUBT, 0.0);
+                () = shared.registration_suspect() => {
+                    let soon = shared.clock.now() + jittered(REGISTRATION_CHECK_DELAY, 0.0);
                     shared.clock.sleep_until(due.min(soon)).await;
                 }
             }
@@ -51,42 +59,52 @@ async fn keep_time<F: Future<Output = bool>>(shared: &Shared, mut beat: impl FnM
         if shared.until_stopped(wait).await.is_none() {
             return;
         }
-        let Some(well) = shared.until_stopped(beat(failures)).await else {
+        let Some(succeeded) = shared.until_stopped(send_heartbeat(failures)).await else {
             return;
         };
-        failures = if well { 0 } else { failures.saturating_add(1) };
+        failures = if succeeded { 0 } else { failures.saturating_add(1) };
         let interval = shared.settings().heartbeat;
         let step = match first {
             true => jittered(interval, 0.5),
-            false => after_beat(interval, !well, rand::random()),
+            false => next_heartbeat_delay(interval, !succeeded, rand::random()),
         };
         first = false;
-        // A beat that took longer than the interval is followed at once, not by all that were missed.
+        // If a heartbeat took longer than the interval, send the next one immediately but do not
+        // catch up on missed ones.
         due = (due.min(shared.clock.now()) + step).max(shared.clock.now());
     }
 }
 
-/// The wait before the next beat of a node: the interval, and where the last one failed a little more or less of it,
-/// so that nodes which failed together spread out while the rate stays what it was. `chance` is drawn evenly from 0 to 1.
-pub fn after_beat(interval: Duration, failed: bool, chance: f64) -> Duration {
+/// Returns the delay before the next heartbeat. After a failure, the interval is jittered by 25% in
+/// either direction, so that nodes that failed together spread out at the same average rate.
+/// `chance` is uniformly distributed between 0 and 1.
+pub fn next_heartbeat_delay(interval: Duration, failed: bool, chance: f64) -> Duration {
     if failed { interval.mul_f64(0.75 + 0.5 * chance) } else { interval }
 }
 
-/// How long one replica is waited for. One whose machine is gone says nothing at all: after a beat that failed, the next one
-/// asks up to three of them within its time, and while all is well each beat is one call, however slow the leader is. So is each
-/// second beat of those that fail: to connect over a long way may take more than a third of the time.
+/// The old name of [`next_heartbeat_delay`].
+#[deprecated(since = "0.3.0", note = "renamed to `next_heartbeat_delay`")]
+pub fn after_beat(interval: Duration, failed: bool, chance: f64) -> Duration {
+    next_heartbeat_delay(interval, failed, chance)
+}
+
+/// Returns the heartbeat timeout per replica. A replica whose machine is down never responds, so
+/// after a failure the next heartbeat tries up to three replicas. Normally one replica gets the
+/// full timeout, in case the leader is slow. Every second retry also gets the full timeout, because
+/// connecting over a high-latency link may take more than a third of it.
 fn longest_try(failures: u32) -> Duration {
     if failures.is_multiple_of(2) { LONGEST_CALL } else { LONGEST_CALL / 3 }
 }
 
-/// Sends one beat after so many failed ones; whether it was answered.
-async fn beat(shared: &Shared, (cpu, memory): (f64, f64), failures: u32) -> bool {
+/// Sends one heartbeat and returns whether the group responded. `failures` is the number of
+/// consecutive failures so far.
+async fn send_heartbeat(shared: &Shared, (cpu, memory): (f64, f64), failures: u32) -> bool {
     let settings = shared.settings();
     let has_no_driver = shared.probe.source().driver_fault().is_some();
     let gpu_metrics = match shared.is_resetting_gpus() || has_no_driver {
         true => Vec::new(),
         false => shared.probe.sample().await.unwrap_or_else(|error| {
-            tracing::warn!(%error, "no GPU figures");
+            tracing::warn!(%error, "failed to read GPU metrics");
             Vec::new()
         }),
     };
@@ -103,30 +121,26 @@ async fn beat(shared: &Shared, (cpu, memory): (f64, f64), failures: u32) -> bool
         CallOptions { attempt_timeout: longest_try(failures), ..CallOptions::within(LONGEST_CALL) };
     match shared.client().call::<Heartbeat>(request, &options).await {
         Ok(answer) => {
-            if failures >= TOLD_AFTER {
-                tracing::info!(
-                    node = shared.config.node_id,
-                    failures,
-                    "heartbeats get through again"
-                );
+            if failures >= WARN_AFTER_FAILURES {
+                tracing::info!(node = shared.config.node_id, failures, "heartbeats recovered");
             }
             shared.next_interval(answer.message.next_interval_ms);
             true
         }
         Err(error) if error.failure() == Failure::NotFound => {
-            shared.is_forgotten(settings.registrations, error.retry_after());
+            shared.mark_unregistered(settings.registrations, error.retry_after());
             true
         }
         Err(error) if shared.credential.is_refused(&error) => {
-            shared.is_forgotten(settings.registrations, None);
+            shared.mark_unregistered(settings.registrations, None);
             false
         }
-        Err(error) if failures + 1 == TOLD_AFTER => {
-            tracing::warn!(node = shared.config.node_id, %error, "heartbeats are not delivered");
+        Err(error) if failures + 1 == WARN_AFTER_FAILURES => {
+            tracing::warn!(node = shared.config.node_id, %error, "heartbeats are failing");
             false
         }
         Err(error) => {
-            tracing::debug!(node = shared.config.node_id, %error, "heartbeat not delivered");
+            tracing::debug!(node = shared.config.node_id, %error, "heartbeat failed");
             false
         }
     }

@@ -1,4 +1,4 @@
-//! When beats come, by the loop itself: with a clock that does not wait, and a group that is there or not.
+//! Tests of heartbeat timing. They run the real loop with a fake clock and simulated outages.
 
 use std::{
     cell::RefCell,
@@ -30,11 +30,12 @@ use crate::{
 const NODES: u32 = 1_000;
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// A network on which nothing answers, like that of machines without power; it notes which ports were called.
+/// A network on which connections hang, as if all hosts were powered off. It records the ports that
+/// were dialed.
 #[derive(Debug, Default)]
-struct Dark(Mutex<Vec<u16>>);
+struct BlackholeNetwork(Mutex<Vec<u16>>);
 
-impl Network for Dark {
+impl Network for BlackholeNetwork {
     fn listen(&self, _: SocketAddr) -> BoxFuture<'static, io::Result<ServerSocket>> {
         future::pending().boxed()
     }
@@ -45,21 +46,21 @@ impl Network for Dark {
     }
 }
 
-/// A node that has registered and can call nobody.
+/// Returns the state of a registered node that cannot reach any replica.
 fn node(clock: &Clock, stop: &CancellationToken) -> Shared {
-    node_in(Arc::new(Dark::default()), clock, stop)
+    node_in(Arc::new(BlackholeNetwork::default()), clock, stop)
 }
 
 fn node_in(network: Arc<dyn Network>, clock: &Clock, stop: &CancellationToken) -> Shared {
     let spawner = SystemSpawner::current();
-    let nobody = [1, 2, 3].map(|port| format!("127.0.0.1:{port}"));
+    let replicas = [1, 2, 3].map(|port| format!("127.0.0.1:{port}"));
     let options = client_options(clock.clone(), Arc::clone(&spawner));
     let options = ClientOptions { network, ..options };
     let outbox = Outbox::open(None, OutboxBounds::default(), clock, &*spawner).unwrap();
     let source = Arc::new(NoGpus::default());
     let shared = Shared::new(Parts {
         config: AgentConfig::new("n1"),
-        credential: Credential::open(Client::new(&nobody, options).unwrap(), "n", None).unwrap(),
+        credential: Credential::open(Client::new(&replicas, options).unwrap(), "n", None).unwrap(),
         clock: clock.clone(),
         probe: GpuProbe::start(source, clock.clone(), &*spawner).unwrap(),
         gpus: Arc::new(GpuMap::default()),
@@ -69,15 +70,15 @@ fn node_in(network: Arc<dyn Network>, clock: &Clock, stop: &CancellationToken) -
         dcgm: None,
         stop: stop.clone(),
     });
-    let told = NodeConfig {
+    let node_config = NodeConfig {
         heartbeat_interval_seconds: i32::try_from(INTERVAL.as_secs()).unwrap(),
         ..NodeConfig::default()
     };
-    shared.registered(&told, 0);
+    shared.registered(&node_config, 0);
     shared
 }
 
-/// Runs `work` while the time passes, then stops it.
+/// Runs `work` while advancing the fake clock by `duration`, and then cancels it.
 async fn over<F: Future>(
     (fake, stop): (&FakeClock, &CancellationToken),
     duration: Duration,
@@ -91,21 +92,20 @@ async fn over<F: Future>(
     tokio::join!(work, time).0
 }
 
-/// Without it a node could beat at another pace than the group tells it, all beats of an outage together, or not soon
-/// enough when it is in doubt.
 #[tokio::test(flavor = "current_thread")]
-async fn a_node_beats_as_it_is_told() {
+async fn heartbeats_follow_configured_interval_and_skip_missed_ones() {
     let fake = FakeClock::new(0);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
     let shared = node(&clock, &stop);
     let origin = clock.now();
-    let beats = RefCell::new(Vec::new());
-    let (shared, beats, clock) = (&shared, &beats, &clock);
-    let beat = |failures: u32| async move {
-        let number = beats.borrow().len();
-        beats.borrow_mut().push((clock.now().since(origin).as_secs_f64(), failures));
+    let heartbeats = RefCell::new(Vec::new());
+    let (shared, heartbeats, clock) = (&shared, &heartbeats, &clock);
+    let send_heartbeat = |failures: u32| async move {
+        let number = heartbeats.borrow().len();
+        heartbeats.borrow_mut().push((clock.now().since(origin).as_secs_f64(), failures));
         match number {
-            // A group that is away for two beats, each given up after a second.
+            // The group is unreachable for two heartbeats, each of which times out after one
+            // second.
             3 | 4 => {
                 clock.sleep(LONGEST_CALL).await;
                 false
@@ -114,12 +114,12 @@ async fn a_node_beats_as_it_is_told() {
                 shared.next_interval(3_000);
                 true
             }
-            // An answer that takes longer than three beats.
+            // This response takes longer than three heartbeat intervals.
             8 => {
                 clock.sleep(Duration::from_secs(10)).await;
                 true
             }
-            // Doubt at a long interval.
+            // Another call reports the node as unknown while the interval is long.
             10 => {
                 shared.next_interval(3_600_000);
                 shared.may_be_forgotten(1, None);
@@ -128,46 +128,50 @@ async fn a_node_beats_as_it_is_told() {
             _ => true,
         }
     };
-    over((&fake, &stop), Duration::from_secs(200), keep_time(shared, beat)).await;
-    let beats = beats.take();
-    let failures: Vec<u32> = beats.iter().map(|(_, failures)| *failures).collect();
-    assert_eq!(failures, [0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0], "{beats:?}");
-    let gaps: Vec<f64> = beats.windows(2).map(|two| two[1].0 - two[0].0).collect();
-    assert_eq!(beats[0].0, 0.0, "the first one comes at once");
-    assert!((5.0..=10.0).contains(&gaps[0]), "a random part of the interval: {gaps:?}");
+    over((&fake, &stop), Duration::from_secs(200), run_schedule(shared, send_heartbeat)).await;
+    let heartbeats = heartbeats.take();
+    let failures: Vec<u32> = heartbeats.iter().map(|(_, failures)| *failures).collect();
+    assert_eq!(failures, [0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0], "{heartbeats:?}");
+    let gaps: Vec<f64> = heartbeats.windows(2).map(|two| two[1].0 - two[0].0).collect();
+    assert_eq!(heartbeats[0].0, 0.0, "the first heartbeat should be immediate");
+    assert!(
+        (5.0..=10.0).contains(&gaps[0]),
+        "the first gap should be a random part of the interval: {gaps:?}"
+    );
     let about = |gap: f64, expected: f64| assert!((gap - expected).abs() < 1e-3, "{gaps:?}");
     [1, 2, 5].into_iter().for_each(|index| about(gaps[index], 10.0));
     [3, 4].into_iter().for_each(|index| assert!((7.5..=12.5).contains(&gaps[index]), "{gaps:?}"));
     [6, 7].into_iter().for_each(|index| about(gaps[index], 3.0));
     about(gaps[8], 10.0);
     about(gaps[9], 3.0);
-    assert!(gaps[10] <= DOUBT.as_secs_f64(), "{gaps:?}");
+    assert!(gaps[10] <= REGISTRATION_CHECK_DELAY.as_secs_f64(), "{gaps:?}");
 }
 
-/// Without it a node whose replica has lost its machine, or is frozen, would beat into the void until it is declared lost.
+/// A node whose replica is down or frozen must switch replicas before it is declared lost.
 #[tokio::test(flavor = "current_thread")]
-async fn the_beat_after_a_failed_one_asks_all_replicas() {
+async fn heartbeat_after_failure_tries_all_replicas() {
     let fake = FakeClock::new(0);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
-    let dark = Arc::new(Dark::default());
-    let shared = node_in(Arc::clone(&dark) as Arc<dyn Network>, &clock, &stop);
+    let blackhole = Arc::new(BlackholeNetwork::default());
+    let shared = node_in(Arc::clone(&blackhole) as Arc<dyn Network>, &clock, &stop);
     let called = async |failures: u32| {
-        dark.0.lock().unwrap().clear();
+        blackhole.0.lock().unwrap().clear();
         let time = fake.advance(LONGEST_CALL + Duration::from_millis(200));
-        let (well, ()) = tokio::join!(beat(&shared, (0.0, 0.0), failures), time);
-        assert!(!well);
-        dark.0.lock().unwrap().clone()
+        let (succeeded, ()) = tokio::join!(send_heartbeat(&shared, (0.0, 0.0), failures), time);
+        assert!(!succeeded);
+        blackhole.0.lock().unwrap().clone()
     };
     let first = called(0).await;
-    assert_eq!(first.len(), 1, "one call a beat while all is well: {first:?}");
-    // Longer than the interval at which most fleets beat.
+    assert_eq!(first.len(), 1, "expected one call per heartbeat before any failure: {first:?}");
+    // Wait longer than the typical heartbeat interval.
     fake.advance(Duration::from_secs(30)).await;
     let second = called(1).await;
     assert_eq!(second.iter().collect::<BTreeSet<_>>().len(), 3, "{second:?}");
-    assert_ne!(second[0], first[0], "the one that said nothing comes last");
+    assert_ne!(second[0], first[0], "the unresponsive replica should not be tried first");
 }
 
-/// When beats reach a leader, of a fleet whose nodes start within `spread` and which has none for a while.
+/// Returns the times at which heartbeats reach the leader. The nodes start within `spread`, and the
+/// group has no leader from `begin` to `healed`.
 async fn arrivals(spread: Duration, (begin, healed): (Duration, Duration)) -> Vec<Instant> {
     let fake = FakeClock::settling(0, 3);
     let (clock, stop) = (Clock::fake(Arc::clone(&fake)), CancellationToken::new());
@@ -178,7 +182,7 @@ async fn arrivals(spread: Duration, (begin, healed): (Duration, Duration)) -> Ve
         async move {
             clock.sleep(spread.mul_f64(f64::from(number) / f64::from(NODES))).await;
             let clock = &clock;
-            let beat = |_| async move {
+            let send_heartbeat = |_| async move {
                 let away = (begin..healed).contains(&clock.now());
                 if away
                     && clock
@@ -191,7 +195,7 @@ async fn arrivals(spread: Duration, (begin, healed): (Duration, Duration)) -> Ve
                 arrived.borrow_mut().push(clock.now());
                 true
             };
-            keep_time(&shared, beat).await;
+            run_schedule(&shared, send_heartbeat).await;
         }
     });
     let end = healed + 3 * INTERVAL;
@@ -199,7 +203,8 @@ async fn arrivals(spread: Duration, (begin, healed): (Duration, Duration)) -> Ve
     arrived.into_inner()
 }
 
-/// The busiest second from `from` on, as a multiple of the rate at which a fleet beats.
+/// Returns the peak per-second heartbeat rate after `from`, as a multiple of the fleet's average
+/// rate.
 fn peak(arrivals: &[Instant], from: Instant) -> f64 {
     let starts = (0..3 * INTERVAL.as_secs() * 4 - 4)
         .map(|quarter| from + Duration::from_millis(quarter * 250));
@@ -210,10 +215,10 @@ fn peak(arrivals: &[Instant], from: Instant) -> f64 {
     busiest.unwrap() as f64 * INTERVAL.as_secs_f64() / f64::from(NODES)
 }
 
-/// Without it a group that comes back would be struck down by the beats of its nodes. Twice as many as before come when all
-/// that wait for a leader arrive with those of the next second; chance adds to that.
+/// Heartbeats that waited for a leader arrive together with those of the next second, which doubles
+/// the rate. The threshold leaves room for random variation.
 #[tokio::test(flavor = "current_thread")]
-async fn after_an_outage_about_twice_as_many_beats_come_as_before() {
+async fn heartbeat_rate_after_outage_peaks_at_about_double() {
     let origin = Clock::fake(FakeClock::new(0)).now();
     for outage_ms in [700, 15_000, 45_000] {
         let begin = Duration::from_secs(25);
@@ -222,17 +227,16 @@ async fn after_an_outage_about_twice_as_many_beats_come_as_before() {
         let peak = peak(&arrivals, origin + healed);
         assert!(peak <= 2.7, "{peak:.2} times the rate after {outage_ms} ms");
         let after = arrivals.iter().filter(|at| **at >= origin + healed).count();
-        assert!(after > 2 * NODES as usize, "all are back: {after}");
+        assert!(after > 2 * NODES as usize, "all nodes should resume heartbeats: {after}");
     }
 }
 
-/// Without it nodes that were started together would beat together for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_that_start_together_spread_out() {
+async fn heartbeats_of_nodes_started_together_spread_out() {
     let origin = Clock::fake(FakeClock::new(0)).now();
     let never = (INTERVAL, INTERVAL);
     let arrivals = arrivals(Duration::ZERO, never).await;
-    // The first beats come at once; what follows is spread over half the interval.
+    // Skip the first heartbeats, which are immediate. Later ones are spread over half the interval.
     let peak = peak(&arrivals, origin + Duration::from_secs(1));
     assert!(peak <= 2.7, "{peak:.2} times the rate");
 }

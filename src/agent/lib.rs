@@ -1,33 +1,36 @@
-//! The agent on a node: it registers, beats, reports health and carries out node commands.
+//! The node agent. It registers the node, sends heartbeats, reports health and executes node
+//! commands.
 //!
-//! | here | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`Agent`] (`node_agent`) | starts the loops below and ends them together |
-//! | [`AgentConfig`], [`Diagnostic`] | who this node is and what the agent may do |
-//! | `credential`, `secret_files`, `renewal` | with what the agent speaks for its node: a token, then a secret of the node's own, which changes daily |
-//! | `registration` | registers, and again when the group forgot the node or the registration is outdated, at a bounded pace |
-//! | [`heartbeat`], `pace` | beats at the interval the group tells, and when to try again after failures |
-//! | `collector` | takes what the GPUs have to tell into the outbox |
-//! | `health`, `checks` | reports health events, and apart from them the checks that the group asks for |
-//! | `driver_report` | the state of the GPU driver, as check results carry it to a replica |
-//! | `outbox/` | health events from when they are seen until their report is acknowledged |
-//! | `kernel_log/` | XIDs from the kernel's log |
-//! | [`NoticeSource`] (`notices`) | asks the cloud whether it takes the machine away |
-//! | `commands`, `memory`, `diagnostic`, `diagnostic_socket` | takes node commands, each carried out once |
-//! | `repair` | resets of GPUs and restarts of the machine, to their end |
-//! | `dcgm/` | polls DCGM's health watches |
-//! | `machine_id` | what the cloud calls this machine |
-//! | `state_dir` | where executed commands and health events outlive the process |
-//! | `shared` | what the loops tell each other |
-//! | `system` | CPU, memory and names from the operating system |
-//! | [`gpu`] | GPUs: NVML, fakes, none |
+//! | [`Agent`] (`node_agent`) | Starts the loops below and stops them together |
+//! | [`AgentConfig`], [`Diagnostic`] | The node's identity and the allowed diagnostics |
+//! | `credential`, `secret_files`, `renewal` | Authentication: a token, then a per-node secret that rotates daily |
+//! | `registration` | Registers, and re-registers (rate-limited) if the registration is lost or outdated |
+//! | [`heartbeat`], `backoff` | Heartbeats at the interval that the group sets, and retry backoff |
+//! | `collector` | Moves GPU events into the outbox |
+//! | `health`, `checks` | Reports health events and, separately, the configured health checks |
+//! | `driver_report` | Encodes the GPU driver's state in check results |
+//! | `outbox/` | Stores health events until the group acknowledges them |
+//! | `kernel_log/` | Reads XIDs from the kernel log |
+//! | [`NoticeSource`] (`notices`) | Polls the cloud for interruption notices |
+//! | `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
+//! | `repair` | GPU resets and reboots |
+//! | `dcgm/` | Polls DCGM's health watches |
+//! | `machine_id` | Detects the machine's instance ID |
+//! | `state_dir` | The directory that persists command history and health events |
+//! | `shared` | State shared between the loops |
+//! | `system` | CPU usage, memory usage and names from the operating system |
+//! | [`gpu`] | GPU sources: NVML, fake and none |
 //!
-//! Every loop is a future of the one task that runs [`Agent::run`]; what may block (the GPU driver,
-//! the kernel log, the disk under health events) has a thread of its own, so that it is reported instead of silencing the
-//! node.
+//! All loops are futures of the single task that runs [`Agent::run`]. Work that may block (GPU
+//! driver calls, kernel log reads, outbox writes) runs on dedicated threads, so that a hang is
+//! reported and does not stop heartbeats.
 
+mod backoff;
 mod checks;
 mod collector;
+mod command_history;
 mod commands;
 mod config;
 mod credential;
@@ -40,11 +43,9 @@ mod health;
 pub mod heartbeat;
 mod kernel_log;
 mod machine_id;
-mod memory;
 mod node_agent;
 mod notices;
 mod outbox;
-mod pace;
 mod registration;
 mod renewal;
 mod repair;

@@ -1,4 +1,4 @@
-//! What this machine is called by the cloud that it was rented from: `navarch agent --node-id auto`.
+//! Detects the machine's instance ID for `navarch agent --node-id auto`.
 
 use std::{fs, time::Duration};
 
@@ -7,9 +7,9 @@ use serde::Deserialize;
 
 use super::NoticeSource;
 
-/// What cloud-init leaves for other programs ("Instance metadata", documentation of cloud-init).
+/// Path of cloud-init's instance data (see "Instance metadata" in the cloud-init documentation).
 const CLOUD_INIT: &str = "/run/cloud-init/instance-data.json";
-/// A metadata service may not answer while the network comes up.
+/// Number of metadata requests to try. The service may be unreachable while the network starts.
 const ATTEMPTS: u32 = 30;
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -26,18 +26,18 @@ struct Standard {
     instance_id: String,
 }
 
-/// The id under which the control plane knows this machine: of the metadata service that the configuration names, else of cloud-init.
-/// Never the host's name, which copies of an image share.
+/// Returns the ID by which the control plane knows this machine. The ID comes from the configured
+/// metadata service or, if there is none, from cloud-init. The host name is never used, because
+/// machines cloned from one image share it.
 ///
 /// # Errors
-///
-/// It cannot be told, with what is missing.
+/// Fails if the ID cannot be determined. The message explains what is missing.
 pub async fn machine_id(source: Option<&NoticeSource>, clock: &Clock) -> Result<String, String> {
     let Some(source) = source else {
         let text = fs::read_to_string(CLOUD_INIT).unwrap_or_default();
-        return of_cloud_init(&text).ok_or_else(|| {
-            "--node-id auto: nothing on this machine tells its id; name its cloud with --notices aws or gcp, or give the id that the \
-             provider has for it"
+        return from_cloud_init(&text).ok_or_else(|| {
+            "--node-id auto: cannot detect this machine's id; select its cloud with --notices \
+             aws or gcp, or set --node-id to the provider's id for it"
                 .to_owned()
         });
     };
@@ -49,11 +49,12 @@ pub async fn machine_id(source: Option<&NoticeSource>, clock: &Clock) -> Result<
         }
         clock.sleep(PAUSE).await;
     }
-    Err(format!("--node-id auto: the metadata service does not tell this machine's id: {last}"))
+    Err(format!("--node-id auto: cannot get this machine's id from the metadata service: {last}"))
 }
 
-/// Only EC2 knows a machine by the id that cloud-init has.
-fn of_cloud_init(text: &str) -> Option<String> {
+/// Returns the instance ID from cloud-init data. Only on EC2 does that ID match the one that the
+/// provider uses.
+fn from_cloud_init(text: &str) -> Option<String> {
     let InstanceData { v1 } = serde_json::from_str(text).ok()?;
     (v1.cloud_name == "aws" && !v1.instance_id.is_empty()).then_some(v1.instance_id)
 }
@@ -62,13 +63,12 @@ fn of_cloud_init(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    /// Without it machines would register under an id that no purchase has.
     #[test]
-    fn only_an_id_that_the_provider_uses_is_taken() {
+    fn cloud_init_instance_id_is_used_only_on_aws() {
         let data =
             |cloud: &str| format!(r#"{{"v1":{{"cloud_name":"{cloud}","instance_id":"i-0a"}}}}"#);
-        assert_eq!(of_cloud_init(&data("aws")).as_deref(), Some("i-0a"));
-        assert_eq!(of_cloud_init(&data("gce")), None);
-        assert_eq!(of_cloud_init(""), None);
+        assert_eq!(from_cloud_init(&data("aws")).as_deref(), Some("i-0a"));
+        assert_eq!(from_cloud_init(&data("gce")), None);
+        assert_eq!(from_cloud_init(""), None);
     }
 }

@@ -5,13 +5,14 @@ use navarch_host::{Clock, Spawner};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    AgentConfig, AgentError, NoticeSource, collector, commands,
+    AgentConfig, AgentError, NoticeSource, collector,
+    command_history::CommandHistory,
+    commands,
     credential::Credential,
     dcgm,
     gpu::{GpuMap, GpuProbe},
     health, heartbeat,
     kernel_log::{KernelLog, LogOptions},
-    memory::CommandMemory,
     notices,
     outbox::Outbox,
     registration, renewal,
@@ -19,7 +20,7 @@ use super::{
     state_dir::StateDir,
 };
 
-/// The process on a node that speaks for it.
+/// The per-node process that reports the node's state to the group and executes its commands.
 pub struct Agent {
     config: AgentConfig,
     client: Client,
@@ -30,7 +31,8 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// An agent that calls the group through `client`; [`super::client_options`] has what it should be made of.
+    /// Creates an agent that calls the group through `client`. Build the client with
+    /// [`super::client_options`].
     pub fn new(
         config: AgentConfig,
         client: Client,
@@ -40,25 +42,24 @@ impl Agent {
         Self { config, client, clock, spawner, notices: None, dcgm: None }
     }
 
-    /// The same, which reports when the cloud is about to take the machine away.
+    /// Enables reporting of the cloud's interruption and maintenance notices.
     #[must_use]
     pub fn with_notices(self, source: NoticeSource) -> Self {
         Self { notices: Some(source), ..self }
     }
 
-    /// The same, which also reports what DCGM finds, asked through the program `dcgmi`.
+    /// Enables reporting of DCGM incidents, which are polled by running `dcgmi`.
     #[must_use]
     pub fn with_dcgm(self, dcgmi: PathBuf) -> Self {
         Self { dcgm: Some(dcgmi), ..self }
     }
 
-    /// Registers and serves until `stop` is cancelled or a terminate command is acknowledged; calls in flight
-    /// then get at most 1.5 s.
+    /// Registers the node and runs until `stop` is canceled or a terminate command is acknowledged.
+    /// In-flight calls then have at most 1.5 s to finish.
     ///
     /// # Errors
-    ///
-    /// The configuration cannot be used, the group refuses the node for good, or the agent cannot keep health events any
-    /// more.
+    /// Fails if the configuration is invalid, the group permanently rejects the node, or health
+    /// events can no longer be stored.
     pub async fn run(self, stop: CancellationToken) -> Result<(), AgentError> {
         if self.config.node_id.is_empty() {
             return Err(AgentError::NoNodeId);
@@ -67,13 +68,14 @@ impl Agent {
             Some(path) => Some(StateDir::claim(path, &self.clock).await?),
             None => None,
         };
-        let memory = CommandMemory::open(claim.as_deref().map(StateDir::path))?;
-        // A terminate command ends this agent, not whatever else the caller's token ends.
+        let history = CommandHistory::open(claim.as_deref().map(StateDir::path))?;
+        // Use a child token, so that a terminate command does not cancel the caller's other tasks.
         let stop = stop.child_token();
         let shared = self.shared(claim, stop)?;
         let serving = async {
-            let served = serve(&shared, memory).await;
-            // What collects ends with the others, also where they never began.
+            let served = serve(&shared, history).await;
+            // Stop the collector too, even if registration failed and the other loops never
+            // started.
             shared.stop.cancel();
             served
         };
@@ -86,7 +88,7 @@ impl Agent {
         Ok(())
     }
 
-    /// What the loops have in common, with the threads beside them started.
+    /// Builds the state that the loops share, and starts the background threads.
     fn shared(
         self,
         claim: Option<Arc<StateDir>>,
@@ -125,15 +127,15 @@ impl Agent {
     }
 }
 
-/// Registers and runs the loops until they end.
-async fn serve(shared: &Shared, memory: CommandMemory) -> Result<(), AgentError> {
+/// Registers the node and runs all loops until the agent stops.
+async fn serve(shared: &Shared, history: CommandHistory) -> Result<(), AgentError> {
     let registered = registration::first(shared).await?;
-    // Each on the heap: together they are more than the stack of a thread takes.
+    // The futures are boxed because together they would overflow the thread's stack.
     tokio::join!(
         Box::pin(registration::keep(shared, registered)),
         Box::pin(heartbeat::run(shared)),
         Box::pin(health::run(shared)),
-        Box::pin(commands::run(shared, memory)),
+        Box::pin(commands::run(shared, history)),
         Box::pin(notices::run(shared)),
         Box::pin(dcgm::run(shared)),
         Box::pin(renewal::run(shared)),

@@ -13,24 +13,26 @@ use reqwest::{Client, Method, StatusCode};
 use serde::Deserialize;
 
 use super::{
-    outbox::{Seen, Sighting},
+    outbox::{EventBatch, EventSource},
     shared::Shared,
 };
 
-/// How often the cloud is asked, as AWS advises ("Spot Instance interruption notices").
-const ASK_EVERY: Duration = Duration::from_secs(5);
-/// How long one question may take.
-const LONGEST_CALL: Duration = Duration::from_secs(2);
-/// Bytes of an answer.
-const MAX_ANSWER: usize = 64 << 10;
-/// Questions without an answer until a person is told.
-const TOLD_AFTER: u32 = 12;
-/// What Google Cloud leaves a machine after it was preempted, and a GPU machine before its host is maintained ("Handling GPU host
-/// maintenance events").
+/// Polling interval for the metadata service, as recommended by AWS ("Spot Instance interruption
+/// notices").
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Timeout for one poll of the metadata service.
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum response size in bytes.
+const MAX_RESPONSE_BYTES: usize = 64 << 10;
+/// Number of consecutive failed polls before a warning is logged.
+const WARN_AFTER_FAILURES: u32 = 12;
+/// Notice periods on Google Cloud: for preemption, and for host maintenance of a GPU machine
+/// ("Handling GPU host maintenance events").
 const GCP_PREEMPTED_MS: u64 = 30_000;
 const GCP_MAINTENANCE_MS: u64 = 3_600_000;
 
-/// Where a machine learns that its cloud takes it away: the metadata service, which answers on the machine alone.
+/// The cloud's instance metadata service, which announces interruptions and maintenance. It is
+/// reachable only from the machine itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoticeSource {
     cloud: Cloud,
@@ -54,66 +56,71 @@ impl NoticeSource {
         Self { cloud: Cloud::Gcp, url: "http://metadata.google.internal".to_owned() }
     }
 
-    /// The id under which the provider knows the machine that asks.
+    /// Returns the provider's ID for this machine.
     pub(super) async fn machine_id(&self, clock: &Clock) -> Result<String, String> {
         let client = navarch_outbound::client("navarch-agent", Trust::Plaintext)?;
         let url = self.url.trim_end_matches('/');
         let mut reader = Reader { client, url, token: String::new(), seen: BTreeMap::new() };
-        let asked = clock.timeout(LONGEST_CALL, reader.machine_id(self.cloud)).await;
-        let id = asked.map_err(|_| format!("no answer within {LONGEST_CALL:?}"))??;
+        let polled = clock.timeout(CALL_TIMEOUT, reader.machine_id(self.cloud)).await;
+        let id = polled.map_err(|_| format!("no response within {CALL_TIMEOUT:?}"))??;
         Ok(id.trim().to_owned())
     }
 
-    /// The same service at another address, such as a proxy's.
+    /// Overrides the metadata service's URL, for example to use a proxy.
     #[must_use]
     pub fn at(self, url: impl Into<String>) -> Self {
         Self { url: url.into(), ..self }
     }
 }
 
-/// That a machine goes, and when.
+/// A cloud's announcement that it will reclaim or maintain the machine at a given time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Notice {
     kind: &'static str,
     at_ms: u64,
-    words: String,
+    summary: String,
 }
 
-/// Asks until the agent stops, and reports each notice once.
+/// Polls for notices until the agent stops, and reports each notice once.
 pub(super) async fn run(shared: &Shared) {
     let Some(source) = &shared.notices else { return };
     let client = match navarch_outbound::client("navarch-agent", Trust::Plaintext) {
         Ok(client) => client,
-        Err(error) => return tracing::error!(error, "notices of the cloud are not read"),
+        Err(error) => {
+            return tracing::error!(
+                error,
+                "cannot create an HTTP client; cloud notices are disabled"
+            );
+        }
     };
     let url = source.url.trim_end_matches('/');
     let mut reader = Reader { client, url, token: String::new(), seen: BTreeMap::new() };
-    let (mut told, mut failures) = (BTreeSet::new(), 0);
+    let (mut reported, mut failures) = (BTreeSet::new(), 0);
     loop {
         let now_ms = shared.clock.wall_ms();
-        let asked = shared.clock.timeout(LONGEST_CALL, reader.ask(source.cloud, now_ms));
-        let Some(asked) = shared.until_stopped(asked).await else { return };
-        match asked.unwrap_or_else(|_| Err(format!("no answer within {LONGEST_CALL:?}"))) {
+        let polled = shared.clock.timeout(CALL_TIMEOUT, reader.poll(source.cloud, now_ms));
+        let Some(polled) = shared.until_stopped(polled).await else { return };
+        match polled.unwrap_or_else(|_| Err(format!("no response within {CALL_TIMEOUT:?}"))) {
             Ok(notices) => {
                 failures = 0;
                 let fresh: Vec<_> =
-                    notices.into_iter().filter(|notice| !told.contains(notice)).collect();
+                    notices.into_iter().filter(|notice| !reported.contains(notice)).collect();
                 let events = fresh.iter().map(|notice| event(notice, now_ms)).collect();
-                let sighting = Sighting { events, ..Sighting::by(Seen::Cloud) };
-                // What finds no place is seen again at the next look.
-                if shared.outbox.try_add(sighting).is_ok() {
-                    told.extend(fresh);
+                let batch = EventBatch { events, ..EventBatch::by(EventSource::Cloud) };
+                // If the outbox is full, the next poll finds the same notices again.
+                if shared.outbox.try_add(batch).is_ok() {
+                    reported.extend(fresh);
                 }
             }
             Err(error) => {
                 failures += 1;
-                if failures == TOLD_AFTER {
+                if failures == WARN_AFTER_FAILURES {
                     let url = reader.url;
-                    tracing::warn!(url, error, "the cloud's notices are not read");
+                    tracing::warn!(url, error, "failed to read cloud notices");
                 }
             }
         }
-        if !shared.pause(ASK_EVERY).await {
+        if !shared.pause(POLL_INTERVAL).await {
             return;
         }
     }
@@ -125,7 +132,7 @@ fn event(notice: &Notice, now_ms: u64) -> HealthEvent {
         timestamp: Some(from_unix_ms(now_ms)),
         gpu_index: -1,
         event_type: HealthEventType::Unknown.into(),
-        message: format!("the cloud takes the machine away at {at}: {}", notice.words),
+        message: format!("the cloud will interrupt the machine at {at}: {}", notice.summary),
         metrics: [
             ("notice".to_owned(), notice.kind.to_owned()),
             ("notice_at".to_owned(), (notice.at_ms / 1_000).to_string()),
@@ -138,13 +145,13 @@ fn event(notice: &Notice, now_ms: u64) -> HealthEvent {
 struct Reader<'a> {
     client: Client,
     url: &'a str,
-    /// Of AWS; empty: none yet, or it has expired.
+    /// The AWS IMDSv2 session token. Empty if none has been fetched or it has expired.
     token: String,
-    /// When the machine goes by what Google Cloud plans, which tells no time.
+    /// Estimated time of each Google Cloud notice, by kind. Google Cloud does not provide a time.
     seen: BTreeMap<&'static str, u64>,
 }
 
-/// `spot/instance-action`: what happens, and about when.
+/// The response of `spot/instance-action`: the planned action and its approximate time.
 #[derive(Deserialize)]
 struct InstanceAction {
     action: String,
@@ -164,10 +171,10 @@ struct ScheduledEvent {
 }
 
 impl Reader<'_> {
-    async fn ask(&mut self, cloud: Cloud, now_ms: u64) -> Result<Vec<Notice>, String> {
+    async fn poll(&mut self, cloud: Cloud, now_ms: u64) -> Result<Vec<Notice>, String> {
         match cloud {
-            Cloud::Aws => self.ask_aws().await,
-            Cloud::Gcp => self.ask_gcp(now_ms).await,
+            Cloud::Aws => self.poll_aws().await,
+            Cloud::Gcp => self.poll_gcp(now_ms).await,
         }
     }
 
@@ -183,19 +190,19 @@ impl Reader<'_> {
                 self.get(name, ("metadata-flavor", "Google")).await?
             }
         };
-        id.ok_or_else(|| "it has no such entry".to_owned())
+        id.ok_or_else(|| "metadata entry not found".to_owned())
     }
 
     async fn aws_token(&mut self) -> Result<String, String> {
         if self.token.is_empty() {
             let ttl = ("x-aws-ec2-metadata-token-ttl-seconds", "21600");
             let token = self.get((Method::PUT, "latest/api/token"), ttl).await?;
-            self.token = token.ok_or("there is no token service: IMDSv2 is off")?;
+            self.token = token.ok_or("token endpoint not found: IMDSv2 is disabled")?;
         }
         Ok(self.token.clone())
     }
 
-    async fn ask_aws(&mut self) -> Result<Vec<Notice>, String> {
+    async fn poll_aws(&mut self) -> Result<Vec<Notice>, String> {
         let token = self.aws_token().await?;
         let header = ("x-aws-ec2-metadata-token", token.as_str());
         let spot = (Method::GET, "latest/meta-data/spot/instance-action");
@@ -203,27 +210,28 @@ impl Reader<'_> {
         let answers =
             async { Ok((self.get(spot, header).await?, self.get(planned, header).await?)) };
         let answers: Result<_, String> = answers.await;
-        // A token ends after its time, or with the machine's pause.
+        // Fetch a new token after an error, because tokens expire and are invalidated when the
+        // machine is stopped.
         let (spot, planned) = answers.inspect_err(|_| self.token.clear())?;
         let mut notices = Vec::new();
         if let Some(text) = spot {
             let spot: InstanceAction = read(&text)?;
             let at = spot.time.parse().map_err(|error| format!("{:?}: {error}", spot.time))?;
-            let words = format!("spot interruption ({})", spot.action);
-            notices.push(Notice { kind: "reclaim", at_ms: millis(at), words });
+            let summary = format!("spot interruption ({})", spot.action);
+            notices.push(Notice { kind: "reclaim", at_ms: millis(at), summary });
         }
         let planned: Vec<ScheduledEvent> = planned.map_or(Ok(Vec::new()), |text| read(&text))?;
         let is_over = |event: &ScheduledEvent| ["completed", "canceled"].contains(&&*event.state);
         for event in planned.into_iter().filter(|event| !is_over(event)) {
             let at = jiff::fmt::rfc2822::parse(&event.not_before);
             let at = at.map_err(|error| format!("{:?}: {error}", event.not_before))?.timestamp();
-            let words = format!("{}: {}", event.code, event.description);
-            notices.push(Notice { kind: "maintenance", at_ms: millis(at), words });
+            let summary = format!("{}: {}", event.code, event.description);
+            notices.push(Notice { kind: "maintenance", at_ms: millis(at), summary });
         }
         Ok(notices)
     }
 
-    async fn ask_gcp(&mut self, now_ms: u64) -> Result<Vec<Notice>, String> {
+    async fn poll_gcp(&mut self, now_ms: u64) -> Result<Vec<Notice>, String> {
         let header = ("metadata-flavor", "Google");
         let instance = "computeMetadata/v1/instance";
         let preempted = self.get((Method::GET, &format!("{instance}/preempted")), header).await?;
@@ -236,15 +244,15 @@ impl Reader<'_> {
                 "maintenance",
                 is(maintenance, "TERMINATE_ON_HOST_MAINTENANCE"),
                 GCP_MAINTENANCE_MS,
-                "its host is maintained",
+                "host maintenance",
             ),
         ];
         let mut notices = Vec::new();
-        for (kind, is_planned, wait_ms, words) in signs {
+        for (kind, is_planned, wait_ms, summary) in signs {
             if is_planned {
-                // The time is counted from when it was first seen.
+                // The notice period starts when the notice is first observed.
                 let at_ms = *self.seen.entry(kind).or_insert(now_ms + wait_ms);
-                notices.push(Notice { kind, at_ms, words: words.to_owned() });
+                notices.push(Notice { kind, at_ms, summary: summary.to_owned() });
             } else {
                 self.seen.remove(kind);
             }
@@ -252,7 +260,8 @@ impl Reader<'_> {
         Ok(notices)
     }
 
-    /// The text at a path; none: there is none, which is how a metadata service says that nothing is planned.
+    /// Returns the response body for a path, or `None` on 404, which means that no event is
+    /// planned.
     async fn get(
         &self,
         (method, path): (Method, &str),
@@ -261,7 +270,7 @@ impl Reader<'_> {
         let request = self.client.request(method, format!("{}/{path}", self.url));
         let response = request.header(name, value).send().await.map_err(|error| causes(&error))?;
         let status = response.status();
-        let body = read_body(response, MAX_ANSWER).await.map_err(|error| causes(&error))?;
+        let body = read_body(response, MAX_RESPONSE_BYTES).await.map_err(|error| causes(&error))?;
         match status {
             StatusCode::OK => Ok(Some(String::from_utf8_lossy(&body.bytes).into_owned())),
             StatusCode::NOT_FOUND => Ok(None),

@@ -9,23 +9,25 @@ use tonic::Code;
 
 use super::{
     AgentError,
-    pace::Pace,
+    backoff::RetryBackoff,
     shared::{Settings, Shared, jittered},
     system::{self, System},
 };
 
-/// Pauses after failed registrations.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
-/// Limit of one registration: a fleet whose calls all wait for a leader would meet it at once.
-const LONGEST_CALL: Duration = Duration::from_secs(5);
-/// Longest wait before a forgotten node registers that the group told no time, so that a fleet comes back spread out.
-const LONGEST_SPREAD: Duration = Duration::from_secs(10);
-/// Longest wait that the group may tell: a wrong figure must not keep a node away.
-const LONGEST_TOLD: Duration = Duration::from_secs(900);
-/// How often the last registration is compared with the state of the node.
+/// Initial and maximum backoff after a failed registration.
+const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// Timeout for one registration. It limits how many calls pile up while the group has no leader.
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum random delay before re-registering if the group did not specify one. It spreads out the
+/// fleet's registrations.
+const MAX_JITTER: Duration = Duration::from_secs(10);
+/// Upper bound on the re-registration delay that the group specifies, so that a bad value cannot
+/// keep a node unregistered.
+const MAX_REGISTER_DELAY: Duration = Duration::from_secs(900);
+/// Interval at which the agent checks whether its last registration is outdated.
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 
-/// Why a registration did not come about.
+/// The reason why a registration failed.
 #[derive(Debug, Error)]
 enum Failure {
     #[error(transparent)]
@@ -43,20 +45,21 @@ pub(super) struct Registered {
 
 /// Registers the node for the first time; returns early when the agent stops.
 pub(super) async fn first(shared: &Shared) -> Result<Registered, AgentError> {
-    let mut pace = Pace::new(PAUSES.0, PAUSES.1);
+    let mut backoff = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
     while let Some(result) = shared.until_stopped(register(shared, &[])).await {
         match result {
             Ok(registered) => return Ok(registered),
             Err(Failure::Call(source)) if is_final(&source) => {
                 return Err(AgentError::Refused { node_id: shared.config.node_id.clone(), source });
             }
-            Err(failure) => wait_after(shared, &failure, &mut pace).await,
+            Err(failure) => wait_after(shared, &failure, &mut backoff).await,
         }
     }
     Ok(Registered::default())
 }
 
-/// Registers again when the registration is outdated, and when the group has forgotten the node.
+/// Re-registers the node whenever its registration is outdated or the group no longer knows the
+/// node.
 pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
     let mut last = shared.clock.now();
     loop {
@@ -69,13 +72,14 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
         if is_forgotten && !wait_for_turn(shared, last).await {
             return;
         }
-        // An update keeps the inventory: a GPU that has failed since must stay on record for its repair or quarantine.
+        // An update keeps the inventory: a GPU that has failed since must stay on record for its
+        // repair or quarantine.
         let gpus = if is_forgotten { Vec::new() } else { std::mem::take(&mut registered.gpus) };
-        let mut pace = Pace::new(PAUSES.0, PAUSES.1);
+        let mut backoff = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
         registered = loop {
             match shared.until_stopped(register(shared, &gpus)).await {
                 Some(Ok(registered)) => break registered,
-                Some(Err(failure)) => wait_after(shared, &failure, &mut pace).await,
+                Some(Err(failure)) => wait_after(shared, &failure, &mut backoff).await,
                 None => return,
             }
         };
@@ -83,7 +87,8 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
     }
 }
 
-/// Waits until a driver that was late shows the GPUs, or until the reason for which a repair waits has changed.
+/// Waits until a slow-starting driver lists the GPUs, or until the reason that blocks a repair
+/// changes.
 async fn until_outdated(shared: &Shared, registered: &Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY).await;
@@ -98,45 +103,48 @@ async fn until_outdated(shared: &Shared, registered: &Registered) {
     }
 }
 
-/// Lets a forgotten node register at most once in a heartbeat interval. Returns `false` when the agent stops first.
+/// Delays re-registration, so that a node registers at most once per heartbeat interval. Returns
+/// `false` if the agent stops first.
 async fn wait_for_turn(shared: &Shared, last: Instant) -> bool {
     tracing::warn!(node = shared.config.node_id, "the group does not know this node");
     let Settings { heartbeat: interval, register_after, .. } = shared.settings();
     let since = shared.clock.now().since(last);
-    let spread = || jittered(interval.min(LONGEST_SPREAD), 0.0);
-    let wait = register_after.map_or_else(spread, |told| told.min(LONGEST_TOLD));
+    let spread = || jittered(interval.min(MAX_JITTER), 0.0);
+    let wait = register_after.map_or_else(spread, |delay| delay.min(MAX_REGISTER_DELAY));
     shared.pause(interval.saturating_sub(since).max(wait)).await
 }
 
-async fn wait_after(shared: &Shared, failure: &Failure, pace: &mut Pace) {
-    let wait = pace.failed(rand::random());
-    tracing::warn!(node = shared.config.node_id, error = %failure, ?wait, "not registered");
+async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut RetryBackoff) {
+    let wait = backoff.failed(rand::random());
+    tracing::warn!(node = shared.config.node_id, error = %failure, ?wait, "registration failed");
     shared.pause(wait).await;
 }
 
-/// Whether the same registration would be refused for ever.
+/// Returns whether a registration error is permanent, so that a retry would fail too.
 fn is_final(error: &CallError) -> bool {
     matches!(error.code(), Code::InvalidArgument | Code::Unauthenticated | Code::PermissionDenied)
 }
 
-/// Registers with `known_gpus`, or with those that the driver describes if there are none.
+/// Registers the node with `known_gpus` or, if that list is empty, with the GPUs that the driver
+/// reports.
 async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered, Failure> {
     while shared.is_resetting_gpus() {
-        // It would register without them.
-        shared.clock.sleep(PAUSES.0).await;
+        // Registering during a GPU reset would report an empty GPU inventory.
+        shared.clock.sleep(BACKOFF_RANGE.0).await;
     }
     let gpus = if known_gpus.is_empty() { describe(shared).await } else { known_gpus.to_vec() };
     let registered = Registered { gpus, repair_wait: shared.repair_wait() };
     let request = request(shared, &registered).await;
-    let options = CallOptions::within(LONGEST_CALL);
+    let options = CallOptions::within(CALL_TIMEOUT);
     let credential = &shared.credential;
     let answer = match shared.client().call::<RegisterNode>(request.clone(), &options).await {
         Err(error) if credential.is_refused(&error) => {
             match with_earlier(shared, &request, &options).await? {
                 Some(answer) => answer,
-                // The group was restored from before it took any, or somebody has reset it.
+                // The group has no secret for this node: it was restored from an older backup, or
+                // an operator reset the secret.
                 None => {
-                    credential.set_own(false);
+                    credential.set_secret_accepted(false);
                     shared.client().call::<RegisterNode>(request, &options).await?
                 }
             }
@@ -147,7 +155,7 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
     if !response.success {
         return Err(Failure::Refused(response.message));
     }
-    credential.set_own(response.secret_accepted);
+    credential.set_secret_accepted(response.secret_accepted);
     shared.registered(&response.config.unwrap_or_default(), registered.gpus.len());
     tracing::info!(
         node = shared.config.node_id,
@@ -158,8 +166,9 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
     Ok(registered)
 }
 
-/// Registers with a secret of before: a group that was restored from a backup knows the one of that day.
-/// None: the group refused each one. Any other failure says nothing about the secret.
+/// Tries to register with each previous secret, because a group that was restored from a backup
+/// expects the secret from that time. Returns `None` if all are rejected. Other failures are
+/// returned as errors, because they do not show that a secret is invalid.
 async fn with_earlier(
     shared: &Shared,
     request: &RegisterNodeRequest,
@@ -181,9 +190,9 @@ async fn with_earlier(
 
 async fn describe(shared: &Shared) -> Vec<GpuInfo> {
     let gpus = shared.probe.describe().await.unwrap_or_else(|error| {
-        // The source has logged why its driver is not running.
+        // If the driver is not running, the GPU source has already logged the reason.
         if shared.probe.source().driver_fault().is_none() {
-            tracing::error!(%error, "registering without GPUs: the driver does not describe them");
+            tracing::error!(%error, "registering without GPUs: the driver failed to list them");
         }
         Vec::new()
     });

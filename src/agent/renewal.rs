@@ -1,4 +1,4 @@
-//! Gives the node another secret every day, so that a stolen one does not admit for ever.
+//! Rotates the node secret daily, so that a stolen secret does not stay valid.
 
 use std::time::Duration;
 
@@ -7,10 +7,11 @@ use navarch_proto::api::RenewNodeRequest;
 
 use super::shared::Shared;
 
-/// Between two looks whether the secret is old.
+/// Interval at which the secret's age is checked.
 const PERIOD: Duration = Duration::from_hours(1);
-const LONGEST_CALL: Duration = Duration::from_secs(10);
-/// How long the old secret is still used: a replica that is behind does not know the new one yet.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the old secret stays in use after a rotation, so that lagging replicas can learn the
+/// new one.
 const SETTLE: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(shared: &Shared) {
@@ -21,7 +22,7 @@ pub(super) async fn run(shared: &Shared) {
             tracing::warn!(
                 node = shared.config.node_id,
                 error,
-                "the node keeps its secret for now"
+                "failed to rotate the node secret; will retry"
             );
         }
         if !shared.pause(PERIOD).await {
@@ -37,9 +38,9 @@ async fn renew(shared: &Shared) -> Result<(), String> {
         secret_hash: credential.hash(),
         next_secret_hash: credential.next_hash().map_err(|error| error.to_string())?,
     };
-    let options = CallOptions::within(LONGEST_CALL);
+    let options = CallOptions::within(CALL_TIMEOUT);
     let answer = shared.client().call::<RenewNode>(request, &options).await;
     answer.map_err(|error| error.to_string())?;
     shared.clock.sleep(SETTLE).await;
-    credential.take_next().map_err(|error| error.to_string())
+    credential.activate_next().map_err(|error| error.to_string())
 }

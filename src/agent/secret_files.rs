@@ -1,4 +1,4 @@
-//! The files in which an agent keeps the secrets of its node.
+//! On-disk storage for the node's secrets.
 
 use std::{
     fs::{self, OpenOptions},
@@ -8,16 +8,17 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-/// The secret that the node speaks with, and what it is called until the group has taken it.
-const TAKEN: &str = "secret";
+/// File names of the node secret, after and before the group has accepted it.
+const ACCEPTED: &str = "secret";
 const OFFERED: &str = "secret.new";
-/// What the node will speak with.
+/// File name of the secret that the next rotation activates.
 const NEXT: &str = "secret.next";
-/// Those before, a line each, the newest first.
+/// File name of the previous secrets, one per line, newest first.
 const EARLIER: &str = "secrets.old";
-/// How many of those are kept: a month of days, since a group may be restored from a backup that old.
-const MOST_EARLIER: usize = 30;
-/// A secret is replaced at this age.
+/// Number of previous secrets to keep. With daily rotation, this covers restoring the group from a
+/// month-old backup.
+const MAX_PREVIOUS: usize = 30;
+/// Age at which a secret is rotated.
 const AGE: Duration = Duration::from_hours(24);
 
 pub(super) struct SecretFiles(PathBuf);
@@ -27,61 +28,65 @@ impl SecretFiles {
         Self(folder.to_owned())
     }
 
-    /// The secret, and whether the group has taken it before.
+    /// Returns the node secret and whether the group has accepted it. Generates a secret if there
+    /// is none.
     pub(super) fn read_or_make(&self) -> io::Result<(String, bool)> {
-        for (name, is_taken) in [(TAKEN, true), (OFFERED, false)] {
+        for (name, is_accepted) in [(ACCEPTED, true), (OFFERED, false)] {
             if let Some(secret) = self.read(name)? {
-                return Ok((secret, is_taken));
+                return Ok((secret, is_accepted));
             }
         }
         self.make(OFFERED).map(|secret| (secret, false))
     }
 
-    /// The group has taken what it was offered.
+    /// Marks the offered secret as accepted by renaming its file.
     pub(super) fn keep_offered(&self) -> io::Result<()> {
-        match fs::rename(self.0.join(OFFERED), self.0.join(TAKEN)) {
+        match fs::rename(self.0.join(OFFERED), self.0.join(ACCEPTED)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// The next secret; the same one until [`SecretFiles::replace`] is told of it.
+    /// Returns the next secret, generating it if needed. It stays the same until
+    /// [`SecretFiles::replace`] is called.
     pub(super) fn next(&self) -> io::Result<String> {
         self.read(NEXT)?.map_or_else(|| self.make(NEXT), Ok)
     }
 
-    /// Has `secret` take the place of the present one, which is remembered.
+    /// Makes `secret` the current secret and adds the old one to the previous secrets.
     pub(super) fn replace(&self, secret: &str) -> io::Result<()> {
         let mut earlier = self.earlier();
         earlier.retain(|one| one != secret);
-        if let Some(present) = self.read(TAKEN)?.filter(|present| present != secret) {
+        if let Some(present) = self.read(ACCEPTED)?.filter(|present| present != secret) {
             earlier.insert(0, present);
         }
-        earlier.truncate(MOST_EARLIER);
+        earlier.truncate(MAX_PREVIOUS);
         self.write(EARLIER, &earlier.join("\n"))?;
-        self.write(TAKEN, secret)?;
+        self.write(ACCEPTED, secret)?;
         match fs::remove_file(self.0.join(NEXT)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// The secrets before the present one, the newest first.
+    /// Returns the previous secrets, newest first.
     pub(super) fn earlier(&self) -> Vec<String> {
         let text = fs::read_to_string(self.0.join(EARLIER)).unwrap_or_default();
-        text.lines().filter(|line| is_whole(line)).map(ToOwned::to_owned).collect()
+        text.lines().filter(|line| is_complete(line)).map(ToOwned::to_owned).collect()
     }
 
-    /// Whether it is time for another one, at `wall_ms`. A clock that went back makes it wait, which harms nobody.
+    /// Returns whether the secret is due for rotation at `wall_ms`. A clock that jumps backward
+    /// only delays the rotation.
     pub(super) fn is_old(&self, wall_ms: u64) -> bool {
-        let written = fs::metadata(self.0.join(TAKEN)).and_then(|file| file.modified());
+        let written = fs::metadata(self.0.join(ACCEPTED)).and_then(|file| file.modified());
         written.is_ok_and(|at| at + AGE <= UNIX_EPOCH + Duration::from_millis(wall_ms))
     }
 
-    /// One that was cut off by a full disk was never told to anybody.
+    /// Reads a secret file. A secret truncated by a full disk is treated as missing, which is safe
+    /// because it was never sent to the group.
     fn read(&self, name: &str) -> io::Result<Option<String>> {
         match fs::read_to_string(self.0.join(name)) {
-            Ok(text) => Ok(Some(text.trim().to_owned()).filter(|text| is_whole(text))),
+            Ok(text) => Ok(Some(text.trim().to_owned()).filter(|text| is_complete(text))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
         }
@@ -94,7 +99,7 @@ impl SecretFiles {
         Ok(secret)
     }
 
-    /// Writes a file that only its owner reads, whole or not at all.
+    /// Atomically writes a file that only its owner can read.
     fn write(&self, name: &str, text: &str) -> io::Result<()> {
         let (path, new) = (self.0.join(name), self.0.join(format!("{name}.tmp")));
         let _ = fs::remove_file(&new);
@@ -105,7 +110,7 @@ impl SecretFiles {
     }
 }
 
-fn is_whole(secret: &str) -> bool {
+fn is_complete(secret: &str) -> bool {
     secret.len() == 64
 }
 
@@ -115,35 +120,37 @@ mod tests {
 
     use super::*;
 
-    /// Without it a node would lose its secret with a restart, or anybody on the machine could read it.
     #[test]
-    fn a_secret_is_kept_for_the_agent_alone() {
+    fn secret_is_persisted_with_owner_only_permissions() {
         let folder = tempfile::tempdir().unwrap();
         let files = SecretFiles::new(folder.path());
-        let (secret, is_taken) = files.read_or_make().unwrap();
-        assert!(!is_taken && secret.len() == 64);
+        let (secret, is_accepted) = files.read_or_make().unwrap();
+        assert!(!is_accepted && secret.len() == 64);
         assert_eq!(files.read_or_make().unwrap(), (secret.clone(), false));
         let offered = fs::metadata(folder.path().join(OFFERED)).unwrap();
         assert_eq!(offered.permissions().mode() & 0o777, 0o600);
         files.keep_offered().unwrap();
         assert_eq!(files.read_or_make().unwrap(), (secret.clone(), true));
-        fs::write(folder.path().join(TAKEN), "cut").unwrap();
+        fs::write(folder.path().join(ACCEPTED), "cut").unwrap();
         assert_ne!(files.read_or_make().unwrap().0, secret);
     }
 
-    /// Without it a stolen secret would admit for ever, or a group that was restored from a backup would know none of the node's.
     #[test]
-    fn secrets_are_replaced_and_remembered() {
+    fn rotation_keeps_a_bounded_list_of_previous_secrets() {
         let folder = tempfile::tempdir().unwrap();
         let files = SecretFiles::new(folder.path());
         let (first, _) = files.read_or_make().unwrap();
         files.keep_offered().unwrap();
-        let written = fs::metadata(folder.path().join(TAKEN)).unwrap().modified().unwrap();
+        let written = fs::metadata(folder.path().join(ACCEPTED)).unwrap().modified().unwrap();
         let later =
             |age: Duration| (written + age).duration_since(UNIX_EPOCH).unwrap().as_secs() * 1_000;
         assert!(!files.is_old(later(AGE / 2)) && files.is_old(later(AGE * 2)));
         let next = files.next().unwrap();
-        assert_eq!(files.next().unwrap(), next, "the group may have been told of it");
+        assert_eq!(
+            files.next().unwrap(),
+            next,
+            "the next secret must be stable, because the group may already have its hash"
+        );
         files.replace(&next).unwrap();
         assert_eq!(files.read_or_make().unwrap(), (next.clone(), true));
         assert_eq!(files.earlier(), std::slice::from_ref(&first));
@@ -153,6 +160,6 @@ mod tests {
             let next = files.next().unwrap();
             files.replace(&next).unwrap();
         }
-        assert_eq!(files.earlier().len(), MOST_EARLIER);
+        assert_eq!(files.earlier().len(), MAX_PREVIOUS);
     }
 }

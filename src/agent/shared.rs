@@ -22,42 +22,44 @@ use super::{
     outbox::Outbox,
 };
 
-/// Shortest interval that a group may tell.
-const SHORTEST: Duration = Duration::from_millis(100);
-/// Longest interval that a group may tell: a wrong figure must not silence a node for days.
-const LONGEST: Duration = Duration::from_secs(3_600);
+/// Lower bound on the heartbeat interval that the group can set.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+/// Upper bound on the intervals that the group can set, so that a bad value cannot silence a node
+/// for days.
+const MAX_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// What the loops of an agent have in common.
+/// State shared by all of the agent's loops.
 pub(super) struct Shared {
     pub(super) config: AgentConfig,
     pub(super) credential: Credential,
     pub(super) clock: Clock,
     pub(super) probe: GpuProbe,
-    /// Which GPU sits where.
+    /// Maps PCI addresses and indexes to GPUs.
     pub(super) gpus: Arc<GpuMap>,
     pub(super) outbox: Arc<Outbox>,
     pub(super) kernel_log: KernelLog,
-    /// Where the cloud tells that it takes the machine away; none: nobody is asked.
+    /// The metadata service to poll for cloud notices. `None` disables polling.
     pub(super) notices: Option<NoticeSource>,
-    /// The program that asks DCGM; none: DCGM is not asked.
+    /// Path of `dcgmi`. `None` disables DCGM polling.
     pub(super) dcgm: Option<PathBuf>,
-    /// Ends all loops.
+    /// Cancels all of the agent's loops.
     pub(super) stop: CancellationToken,
-    /// Woken when the group does not know the node.
+    /// Notified when the group confirms that the node is not registered.
     forgotten: Notify,
-    /// Woken when a replica does not know the node; it may be behind.
-    doubts: Notify,
+    /// Notified when one replica does not know the node, which may only mean that the replica is
+    /// lagging.
+    registration_suspect: Notify,
     settings: Mutex<Settings>,
-    /// Nothing can be said of the GPUs: they are being reset.
+    /// Set while the GPUs are being reset. The driver must not be queried during that time.
     pub(super) resets_gpus: AtomicBool,
     /// Notified when a repair has ended, whether or not it succeeded.
     pub(super) repaired: Notify,
     repair_wait: Mutex<Option<String>>,
-    /// Why the loops end, if nobody wanted them to.
+    /// The fatal error that stopped the agent, if any.
     failure: Mutex<Option<AgentError>>,
 }
 
-/// What a node's loops work with.
+/// The components from which the agent's shared state is built.
 pub(super) struct Parts {
     pub(super) config: AgentConfig,
     pub(super) credential: Credential,
@@ -71,21 +73,22 @@ pub(super) struct Parts {
     pub(super) stop: CancellationToken,
 }
 
-/// What the group told this node.
+/// The settings that the group sent to this node, and the node's registration state.
 #[derive(Clone, Debug)]
 pub(super) struct Settings {
     pub(super) heartbeat: Duration,
     pub(super) health_check: Duration,
     pub(super) checks: Arc<[String]>,
-    /// How often the node has registered: tells an old `not_found` from a new one.
+    /// Number of successful registrations. It identifies `not_found` responses that refer to an
+    /// earlier registration.
     pub(super) registrations: u64,
-    /// The registration that the group forgot last; 0: none.
+    /// Number of the latest registration that the group reported as unknown, or 0 if none.
     forgotten: u64,
-    /// How long it should wait before it registers again, where the group said so.
+    /// Delay before re-registering, if the group specified one.
     pub(super) register_after: Option<Duration>,
-    /// GPUs that the node registered with.
+    /// Number of GPUs in the node's last registration.
     pub(super) gpus: usize,
-    /// How many GPUs the group expects the node to have; 0 if it does not know.
+    /// Number of GPUs that the group expects the node to have, or 0 if unknown.
     pub(super) expected_gpus: usize,
 }
 
@@ -125,7 +128,7 @@ impl Shared {
             dcgm,
             stop,
             forgotten: Notify::new(),
-            doubts: Notify::new(),
+            registration_suspect: Notify::new(),
             settings: Mutex::new(settings),
             resets_gpus: AtomicBool::new(false),
             repaired: Notify::new(),
@@ -134,7 +137,7 @@ impl Shared {
         }
     }
 
-    /// What the group is called with.
+    /// Returns an authenticated client for calling the group.
     pub(super) fn client(&self) -> Client {
         self.credential.client()
     }
@@ -143,7 +146,7 @@ impl Shared {
         self.lock().clone()
     }
 
-    /// Takes over what a registration answered.
+    /// Applies the settings from a registration response.
     pub(super) fn registered(&self, config: &NodeConfig, gpus: usize) {
         let mut settings = self.lock();
         settings.heartbeat = seconds(config.heartbeat_interval_seconds);
@@ -154,7 +157,7 @@ impl Shared {
         settings.expected_gpus = config.expected_gpus as usize;
     }
 
-    /// Returns why the GPU processes are unknown, while a repair waits for that reason.
+    /// Returns the error that prevents listing GPU processes, if that error is blocking a repair.
     pub(super) fn repair_wait(&self) -> Option<String> {
         self.repair_wait.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -163,17 +166,17 @@ impl Shared {
         *self.repair_wait.lock().unwrap_or_else(PoisonError::into_inner) = reason;
     }
 
-    /// Takes over the interval that a heartbeat's answer told; 0 keeps the present one.
+    /// Applies the interval from a heartbeat response. A value of 0 keeps the current interval.
     pub(super) fn next_interval(&self, interval_ms: u32) {
         if interval_ms > 0 {
             let interval = Duration::from_millis(u64::from(interval_ms));
-            self.lock().heartbeat = interval.clamp(SHORTEST, LONGEST);
+            self.lock().heartbeat = interval.clamp(MIN_INTERVAL, MAX_INTERVAL);
         }
     }
 
-    /// Notes that a heartbeat of registration number `registrations` was answered with `not_found`, and when the node
-    /// should register again.
-    pub(super) fn is_forgotten(&self, registrations: u64, after: Option<Duration>) {
+    /// Records that the group answered `not_found` for registration number `registrations`. `after`
+    /// is the requested delay before re-registering.
+    pub(super) fn mark_unregistered(&self, registrations: u64, after: Option<Duration>) {
         let mut settings = self.lock();
         if settings.registrations == registrations && settings.forgotten != registrations {
             settings.forgotten = registrations;
@@ -182,26 +185,27 @@ impl Shared {
         }
     }
 
-    /// Whether a call failed because a replica does not know the node, or not its secret.
+    /// Returns whether a call failed because a replica does not know the node or its secret.
     pub(super) fn is_unknown(&self, error: &CallError) -> bool {
         self.credential.is_refused(error) || error.failure() == Failure::NotFound
     }
 
-    /// Notes the same of another call: with no time given, a heartbeat is to find out.
+    /// Handles a `not_found` response to a call other than a heartbeat. With a retry delay, the
+    /// node re-registers. Without one, an early heartbeat verifies the registration.
     pub(super) fn may_be_forgotten(&self, registrations: u64, after: Option<Duration>) {
         match after {
-            Some(_) => self.is_forgotten(registrations, after),
-            None => self.doubts.notify_one(),
+            Some(_) => self.mark_unregistered(registrations, after),
+            None => self.registration_suspect.notify_one(),
         }
     }
 
-    /// Waits until there is doubt whether the group knows the node.
-    pub(super) async fn doubts(&self) {
-        self.doubts.notified().await;
+    /// Waits until a call suggests that the node may no longer be registered.
+    pub(super) async fn registration_suspect(&self) {
+        self.registration_suspect.notified().await;
     }
 
-    /// Waits until the group has forgotten the last registration. Several calls may be told so of the same one, some
-    /// of them while the next is under way.
+    /// Waits until the group reports the latest registration as unknown. Late reports about earlier
+    /// registrations are ignored.
     pub(super) async fn until_forgotten(&self) {
         loop {
             self.forgotten.notified().await;
@@ -212,7 +216,7 @@ impl Shared {
         }
     }
 
-    /// Whether the GPUs are being reset, so that nothing can be said of them.
+    /// Returns whether the GPUs are being reset, in which case the driver must not be queried.
     pub(super) fn is_resetting_gpus(&self) -> bool {
         self.resets_gpus.load(Ordering::Acquire)
     }
@@ -226,19 +230,19 @@ impl Shared {
         }
     }
 
-    /// Ends all loops because the agent cannot go on.
+    /// Records a fatal error and stops all loops.
     pub(super) fn fail(&self, error: AgentError) {
-        tracing::error!(node = self.config.node_id, %error, "the agent ends");
+        tracing::error!(node = self.config.node_id, %error, "stopping the agent after a fatal error");
         *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
         self.stop.cancel();
     }
 
-    /// Why the loops ended, if nobody wanted them to.
+    /// Takes the fatal error that stopped the agent, if any.
     pub(super) fn take_failure(&self) -> Option<AgentError> {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Waits; `false` when the agent stops first.
+    /// Sleeps for `duration`. Returns `false` if the agent stops first.
     pub(super) async fn pause(&self, duration: Duration) -> bool {
         self.until_stopped(self.clock.sleep(duration)).await.is_some()
     }
@@ -248,13 +252,13 @@ impl Shared {
     }
 }
 
-/// Seconds of a `NodeConfig`, within bounds: the contract says never below 1.
+/// Converts a `NodeConfig` interval to a duration between 1 second (the API's minimum) and 1 hour.
 fn seconds(seconds: i32) -> Duration {
     let seconds = u64::try_from(seconds).unwrap_or(0).max(1);
-    Duration::from_secs(seconds).min(LONGEST)
+    Duration::from_secs(seconds).min(MAX_INTERVAL)
 }
 
-/// A random share of `duration`: from `low` to all of it.
+/// Returns `duration` multiplied by a random factor between `low` and 1.
 pub(super) fn jittered(duration: Duration, low: f64) -> Duration {
     duration.mul_f64(rand::random_range(low..=1.0))
 }

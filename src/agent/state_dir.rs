@@ -9,26 +9,26 @@ use navarch_host::Clock;
 
 use super::AgentError;
 
-/// How long an agent that is just ending may still hold the directory.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// Between two tries.
+/// How long to wait for an exiting agent to release the directory's lock.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Interval between attempts to lock the directory.
 const TRY_EVERY: Duration = Duration::from_millis(50);
 
-/// The directory in which an agent remembers things; one agent at a time has it.
+/// The agent's state directory. An exclusive lock restricts it to one agent process at a time.
 #[derive(Debug)]
 pub(super) struct StateDir {
     path: PathBuf,
-    /// The lock goes with it, also when the process is killed.
+    /// The lock is released when this file is closed, including when the process is killed.
     _lock: File,
 }
 
 impl StateDir {
-    /// Makes the directory if need be, and takes it.
+    /// Creates the directory if needed and locks it.
     pub(super) async fn claim(path: &Path, clock: &Clock) -> Result<Arc<Self>, AgentError> {
         let unusable = |source| AgentError::StateDir { path: path.to_owned(), source };
         fs::create_dir_all(path).map_err(unusable)?;
         let lock = File::create(path.join("lock")).map_err(unusable)?;
-        let end = clock.now() + PATIENCE;
+        let end = clock.now() + LOCK_TIMEOUT;
         loop {
             match lock.try_lock() {
                 Ok(()) => return Ok(Arc::new(Self { path: path.to_owned(), _lock: lock })),
@@ -52,15 +52,14 @@ mod tests {
 
     use super::*;
 
-    /// Without it two agents of one machine would write over each other's memory.
     #[tokio::test(flavor = "current_thread")]
-    async fn one_agent_has_it() {
+    async fn state_dir_cannot_be_locked_by_two_agents() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state");
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let first = StateDir::claim(&path, &clock).await.unwrap();
-        let (second, ()) = tokio::join!(StateDir::claim(&path, &clock), fake.advance(PATIENCE));
+        let (second, ()) = tokio::join!(StateDir::claim(&path, &clock), fake.advance(LOCK_TIMEOUT));
         let error = second.unwrap_err().to_string();
         assert!(error.contains("another agent"), "{error}");
         drop(first);

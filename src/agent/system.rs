@@ -6,27 +6,27 @@ use std::{
 
 use tokio::net::UdpSocket;
 
-/// What the operating system tells about this machine.
+/// Reads the machine's names and resource usage from procfs.
 pub(super) struct System {
     proc_dir: PathBuf,
     last: Option<CpuTimes>,
 }
 
-/// Names that do not change while the machine runs; empty where unknown.
+/// The host name and kernel version. Each is empty if unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Facts {
     pub(super) hostname: String,
     pub(super) kernel_version: String,
 }
 
-/// Processor time since boot, in ticks.
+/// CPU time since boot, in clock ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct CpuTimes {
     busy: u64,
     total: u64,
 }
 
-/// Tells one boot from another.
+/// Returns the kernel's boot ID, which changes on every boot.
 pub(super) fn boot_id(proc_dir: &Path) -> io::Result<String> {
     let text = fs::read_to_string(proc_dir.join("sys/kernel/random/boot_id"))?;
     Ok(text.trim().to_owned())
@@ -50,8 +50,8 @@ impl System {
         }
     }
 
-    /// Share of the processors' time that was used since the last call, or since boot at the first; 0 where
-    /// the kernel does not tell.
+    /// Returns the CPU utilization since the previous call, or since boot on the first call.
+    /// Returns 0 if it cannot be read.
     pub(super) fn cpu_percent(&mut self) -> f64 {
         let Some(now) = parse_cpu(&self.read("stat")) else {
             return 0.0;
@@ -60,7 +60,8 @@ impl System {
         percent(now.busy.saturating_sub(before.busy), now.total.saturating_sub(before.total))
     }
 
-    /// Share of the memory that programs cannot have any more; 0 where the kernel does not tell.
+    /// Returns the percentage of memory that is not available to processes, or 0 if it cannot be
+    /// read.
     pub(super) fn memory_percent(&self) -> f64 {
         parse_memory(&self.read("meminfo"))
             .map_or(0.0, |(available, total)| percent(total.saturating_sub(available), total))
@@ -71,13 +72,14 @@ impl System {
     }
 }
 
-/// The address from which this machine reaches `endpoint` (`host:port`); empty where there is no route.
+/// Returns the local IP address used to reach `endpoint` (`host:port`), or an empty string if there
+/// is no route.
 pub(super) async fn address_towards(endpoint: &str) -> String {
     for local in ["0.0.0.0:0", "[::]:0"] {
         let Ok(socket) = UdpSocket::bind(local).await else {
             continue;
         };
-        // Connecting a datagram socket sends nothing: it only asks the kernel for the route.
+        // Connecting a UDP socket only performs a route lookup and sends no packets.
         if socket.connect(endpoint).await.is_ok()
             && let Ok(address) = socket.local_addr()
         {
@@ -87,8 +89,8 @@ pub(super) async fn address_towards(endpoint: &str) -> String {
     String::new()
 }
 
-/// The first line of `/proc/stat`: user nice system idle iowait irq softirq steal guest guest_nice. Guest time
-/// is counted in user time already (proc(5)).
+/// Parses the first line of `/proc/stat`: user nice system idle iowait irq softirq steal guest
+/// guest_nice. Guest time is skipped because user time includes it (proc(5)).
 fn parse_cpu(text: &str) -> Option<CpuTimes> {
     let line = text.lines().find(|line| line.starts_with("cpu "))?;
     let ticks: Vec<u64> = line
@@ -103,7 +105,8 @@ fn parse_cpu(text: &str) -> Option<CpuTimes> {
     Some(CpuTimes { busy: total - idle, total })
 }
 
-/// Available and total memory, kB. Kernels before 3.14 have no `MemAvailable`: free and cached stand in.
+/// Parses available and total memory, in kB. Kernels before 3.14 have no `MemAvailable`, so free
+/// plus cached memory is used there.
 fn parse_memory(text: &str) -> Option<(u64, u64)> {
     let field = |name: &str| {
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
@@ -116,7 +119,7 @@ fn parse_memory(text: &str) -> Option<(u64, u64)> {
 
 #[allow(
     clippy::cast_precision_loss,
-    reason = "a percentage needs far fewer digits than a double has"
+    reason = "the precision loss does not matter for a percentage"
 )]
 fn percent(part: u64, whole: u64) -> f64 {
     if whole == 0 {
@@ -134,38 +137,40 @@ mod tests {
 
     const STAT: &str = "cpu  100 20 30 800 50 5 5 10 60 0\ncpu0 1 2 3 4 5 6 7 8 9 10\nintr 1\n";
 
-    /// Without it waiting for the disk or a guest's time would count as work.
     #[rstest]
     #[case(STAT, Some((170, 1020)))]
     #[case("cpu  1 2 3 4\n", Some((6, 10)))]
     #[case("cpu  1 2 x 4\n", None)]
     #[case("cpu  1\n", None)]
     #[case("", None)]
-    fn reads_processor_times(#[case] text: &str, #[case] expected: Option<(u64, u64)>) {
+    fn cpu_busy_time_excludes_iowait_and_counts_guest_time_once(
+        #[case] text: &str,
+        #[case] expected: Option<(u64, u64)>,
+    ) {
         assert_eq!(parse_cpu(text).map(|times| (times.busy, times.total)), expected);
     }
 
-    /// Without it the page cache would look like used memory.
     #[rstest]
     #[case("MemTotal:  1000 kB\nMemFree: 100 kB\nMemAvailable:   700 kB\n", Some((700, 1000)))]
     #[case("MemTotal:  1000 kB\nMemFree: 100 kB\nCached: 300 kB\n", Some((400, 1000)))]
     #[case("MemFree: 100 kB\n", None)]
     #[case("MemTotal: many kB\n", None)]
-    fn reads_memory(#[case] text: &str, #[case] expected: Option<(u64, u64)>) {
+    fn page_cache_counts_as_available_memory(
+        #[case] text: &str,
+        #[case] expected: Option<(u64, u64)>,
+    ) {
         assert_eq!(parse_memory(text), expected);
     }
 
     proptest! {
-        /// Without it a kernel with another format could end the agent.
         #[test]
-        fn any_text_is_read_without_panic(text in "(cpu |MemTotal:)?[ 0-9a-z\n]{0,80}") {
+        fn procfs_parsers_do_not_panic_on_arbitrary_text(text in "(cpu |MemTotal:)?[ 0-9a-z\n]{0,80}") {
             let _ = (parse_cpu(&text), parse_memory(&text));
         }
     }
 
-    /// Without it a node's load would be its mean since boot, which never moves.
     #[test]
-    fn the_load_is_that_since_the_last_reading() {
+    fn cpu_usage_covers_the_time_since_the_previous_reading() {
         let directory = tempfile::tempdir().unwrap();
         let stat = directory.path().join("stat");
         let mut system = System::new(directory.path().to_owned());
@@ -178,10 +183,9 @@ mod tests {
         assert_eq!(system.cpu_percent(), 0.0);
     }
 
-    /// Without it the figures of a real machine might be those of a test file only.
     #[cfg(target_os = "linux")]
     #[test]
-    fn this_machine_tells_its_figures() {
+    fn real_procfs_yields_plausible_metrics() {
         let mut system = System::new(PathBuf::from("/proc"));
         assert!(!system.facts().kernel_version.is_empty());
         assert!((0.0..=100.0).contains(&system.cpu_percent()));
@@ -189,9 +193,8 @@ mod tests {
         assert!(memory > 0.0 && memory < 100.0, "{memory}");
     }
 
-    /// Without it a node would be listed without the address at which its owner finds it.
     #[tokio::test]
-    async fn the_address_is_the_one_the_replica_would_see() {
+    async fn internal_ip_is_the_source_address_of_the_route_to_the_replica() {
         assert_eq!(address_towards("127.0.0.1:9").await, "127.0.0.1");
         assert_eq!(address_towards("no such host:9").await, "");
     }

@@ -26,23 +26,24 @@ use uuid::Builder;
 use super::{
     ProviderSource,
     auth::{
-        denied_calls::Refusals, failed_logins::Strangers, principal::Principal, warnings::Doors,
+        denied_calls::AuthFailures, failed_logins::AuthFailureDelay, principal::Principal,
+        warnings::SecuritySettings,
     },
     deliveries::DeliveryRecorder,
     errors,
     metrics::{
-        call_series::CallSeries, exposition::Exposition, gpu_metrics::GpuFigures,
-        health_series::HealthSeries, pool_history::Day,
+        call_series::CallSeries, exposition::Exposition, gpu_metrics::GpuMetricsCache,
+        health_series::HealthSeries, pool_history::PoolHistory,
     },
-    registration_limiter::RegisterPace,
+    registration_limiter::RegistrationLimiter,
     waiters::Waiters,
     watchers::Watchers,
 };
 
-/// Answers the last reports of the leader's controllers.
+/// A callback that returns the latest report of each of the leader's controllers.
 pub type ControllerReports = Arc<dyn Fn() -> Vec<ControllerReport> + Send + Sync>;
 
-/// What all handlers share.
+/// State shared by all API handlers.
 pub struct Api {
     pub(super) store: FleetStore,
     replica: Replica,
@@ -50,9 +51,9 @@ pub struct Api {
     pub(super) health_evaluator: navarch_health::HealthEvaluator,
     pub(super) waiters: Arc<Waiters>,
     pub(super) deliveries: DeliveryRecorder,
-    pub(super) register_pace: RegisterPace,
+    pub(super) register_pace: RegistrationLimiter,
     pub(super) watchers: Arc<Watchers>,
-    /// Cancelled when this replica closes its port: waits end early.
+    /// Canceled when this replica closes its API port, so that long polls return early.
     pub(super) closing: CancellationToken,
     pub(super) reports: ControllerReports,
     pub(super) calls: CallSeries,
@@ -62,37 +63,37 @@ pub struct Api {
     pub(super) exposition: Exposition,
     pub(super) autoscalers: Autoscalers,
     pub(super) spawner: Arc<dyn Spawner>,
-    pub(super) doors: OnceLock<Doors>,
+    pub(super) security: OnceLock<SecuritySettings>,
     pub(super) providers: OnceLock<ProviderSource>,
-    pub(super) refusals: Refusals,
-    pub(super) strangers: Strangers,
-    pub(super) gpu_figures: GpuFigures,
+    pub(super) refusals: AuthFailures,
+    pub(super) strangers: AuthFailureDelay,
+    pub(super) gpu_metrics_cache: GpuMetricsCache,
     pub(super) provider_calls: Arc<CallCounts>,
-    pub(super) day: Day,
+    pub(super) day: PoolHistory,
 }
 
-/// What an [`Api`] is made of.
+/// The dependencies of an [`Api`].
 pub struct ApiParts {
-    /// The log and the state; the name is that of the first release.
+    /// The replicated log and fleet state. The field name is kept for compatibility.
     pub ledger: FleetStore,
-    /// The replica underneath: relaying, membership, status.
+    /// The Raft replica, used for forwarding, membership and status.
     pub replica: Replica,
-    /// Who was heard from when.
+    /// The time of each node's last heartbeat.
     pub liveness: Arc<Liveness>,
-    /// The last reports of the leader's controllers.
+    /// Returns the latest reports of the leader's controllers.
     pub reports: ControllerReports,
-    /// Cancelled when this replica closes its port.
+    /// Canceled when this replica closes its API port.
     pub closing: CancellationToken,
-    /// The public port's connections.
+    /// Connection counters of the API port.
     pub connections: Arc<ListenerCounts>,
-    /// Which autoscaler each pool goes by, to make its last decision again.
+    /// The autoscaler of each pool, used to recompute the pool's last scaling decision.
     pub autoscalers: Autoscalers,
-    /// Starts threads for what goes through the whole fleet.
+    /// Starts threads for work that scans the whole fleet.
     pub spawner: Arc<dyn Spawner>,
 }
 
 impl Api {
-    /// Handlers over `parts`.
+    /// Creates the shared handler state from `parts`.
     pub fn new(parts: ApiParts) -> Arc<Self> {
         let ApiParts { ledger: store, replica, liveness, reports, closing, .. } = parts;
         Arc::new(Self {
@@ -102,7 +103,7 @@ impl Api {
             health_evaluator: navarch_health::HealthEvaluator::default(),
             waiters: Arc::default(),
             deliveries: DeliveryRecorder::default(),
-            register_pace: RegisterPace::default(),
+            register_pace: RegistrationLimiter::default(),
             watchers: Arc::default(),
             closing,
             reports,
@@ -113,50 +114,52 @@ impl Api {
             exposition: Exposition::default(),
             autoscalers: parts.autoscalers,
             spawner: parts.spawner,
-            doors: OnceLock::new(),
+            security: OnceLock::new(),
             providers: OnceLock::new(),
-            refusals: Refusals::default(),
-            strangers: Strangers::default(),
-            gpu_figures: GpuFigures::default(),
+            refusals: AuthFailures::default(),
+            strangers: AuthFailureDelay::default(),
+            gpu_metrics_cache: GpuMetricsCache::default(),
             provider_calls: Arc::default(),
-            day: Day::default(),
+            day: PoolHistory::default(),
         })
     }
 
-    /// Says how well the replica's doors are closed, for the status; the first word holds.
-    pub fn set_doors(&self, doors: Doors) {
-        let _ = self.doors.set(doors);
+    /// Sets the replica's security settings, from which the status derives warnings. Only the first
+    /// call has an effect.
+    pub fn set_security_settings(&self, security: SecuritySettings) {
+        let _ = self.security.set(security);
     }
 
-    /// Whether whoever reaches this replica is an admin.
+    /// Returns whether authentication is disabled, which makes every caller an admin.
     pub(super) fn is_open(&self) -> bool {
-        self.doors.get().is_some_and(|doors| doors.open)
+        self.security.get().is_some_and(|security| security.open)
     }
 
-    /// Where calls to providers are counted.
+    /// Returns the counters of provider calls.
     #[doc(hidden)]
     pub fn provider_calls(&self) -> Arc<CallCounts> {
         Arc::clone(&self.provider_calls)
     }
 
-    /// Says how providers are called, for questions of people; the first word holds.
+    /// Sets the source of provider clients for operator queries. Only the first call has an effect.
     #[doc(hidden)]
     pub fn set_providers(&self, providers: ProviderSource) {
         let _ = self.providers.set(providers);
     }
 
-    /// Wakes waiting polls as commands are queued and has deliveries noted, until `stop`.
+    /// Runs the API's background tasks until `stop` is canceled: waking command polls, recording
+    /// deliveries and failed authentication, sampling pools, and publishing disk usage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let waiters = Arc::clone(&self.waiters).run(self.store.clone(), stop.clone());
         let deliveries = self.deliveries.run(&self.store, &self.replica);
         let deliveries = stop.run_until_cancelled(deliveries);
         let refusals = stop.run_until_cancelled(self.refusals.run(&self));
         let day = stop.run_until_cancelled(self.day.run(&self));
-        let vitals = stop.run_until_cancelled(super::metrics::disk::tell_others(&self));
+        let vitals = stop.run_until_cancelled(super::metrics::disk::publish_vitals(&self));
         tokio::join!(waiters, deliveries, refusals, day, vitals);
     }
 
-    /// What came of this replica's backups: the control loop that saves them fills it in.
+    /// Returns this replica's backup results, which the backup controller updates.
     #[doc(hidden)]
     pub fn backups(&self) -> Arc<Outcomes> {
         Arc::clone(&self.backups)
@@ -170,70 +173,72 @@ impl Api {
         &self.replica
     }
 
-    /// A fresh id that sorts by time (UUID v7).
+    /// Returns a new id that sorts by time (UUID v7).
     pub(super) fn new_id(&self) -> String {
         let random: [u8; 10] = rand::random();
         Builder::from_unix_timestamp_millis(self.clock().wall_ms(), &random).into_uuid().to_string()
     }
 
-    /// A node as the wire shows it, with the last heartbeat that this replica knows of.
+    /// Converts a node to its API message, with the last heartbeat known to this replica.
     pub(super) fn node_info(&self, view: &View, node: &Node) -> NodeInfo {
         node.to_info(self.liveness.last_seen(&view.fleet, node.number))
     }
 }
 
-/// How fresh a read must be.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Consistency {
-    /// Holds everything acknowledged before the call, anywhere.
+    /// The read reflects every write that any replica acknowledged before the call.
     Linearizable,
-    /// Whatever this replica has applied.
+    /// The read reflects only the entries that this replica has applied.
     Stale,
 }
 
-/// What the gate learned of a call; travels in the request's extensions.
+/// The caller's identity and the call's options. Stored in the request's extensions after
+/// authentication.
 #[derive(Clone, Debug)]
 pub(super) struct CallContext {
     pub principal: Principal,
-    /// From where; none: not known.
+    /// The caller's IP address, if known.
     pub origin: Option<IpAddr>,
     pub request_id: Arc<str>,
     pub deadline: Instant,
     pub consistency: Consistency,
     /// An earlier attempt under this request id may have taken effect.
     pub may_be_retry: bool,
-    /// The caller could call no other replica.
+    /// The caller has no other replica to fail over to.
     pub knows_one_replica: bool,
 }
 
-/// One call, as a handler gets it.
+/// The shared state and per-call context that a handler receives.
 pub(super) struct Call {
     pub api: Arc<Api>,
     pub context: CallContext,
 }
 
 impl Call {
-    /// Refuses to speak for the group while this replica belongs to none: its empty state would look like a fleet
-    /// without nodes. Whoever accepts a stale answer gets it.
+    /// Fails if this replica has not joined a group, because its empty state would look like a
+    /// fleet without nodes. Stale reads are still allowed.
     pub(super) fn require_member(&self) -> Result<(), Status> {
         let is_member = self.api.replica().status().local.is_some();
         if is_member || self.context.consistency == Consistency::Stale {
             return Ok(());
         }
         Err(Status::unavailable(
-            "this replica belongs to no group yet: ask another replica, which can admit it with `navarch replica add`",
+            "this replica belongs to no group yet: use another replica, which can add this one \
+             with `navarch replica add`",
         ))
     }
 }
 
-/// A handler's answer, and the log index that it reflects.
+/// A handler's response and the log index that the response reflects.
 pub(super) struct Answer<T> {
     pub message: T,
     pub index: u64,
 }
 
 impl Call {
-    /// Proposes in the caller's name.
+    /// Proposes a log entry on behalf of the caller.
     pub(super) async fn propose(&self, kind: Kind, author: &Author) -> Result<Committed, Status> {
         let caller =
             Caller { token_id: self.context.principal.token_id(), origin: self.context.origin };
@@ -242,10 +247,11 @@ impl Call {
         proposed.map_err(|error| errors::from_propose(&error))
     }
 
-    /// A state as fresh as the caller asked for, without the pools that the caller does not have.
+    /// Returns the fleet state at the requested consistency level, limited to the pools in the
+    /// caller's scope.
     pub(super) async fn view(&self) -> Result<View, Status> {
         match self.context.consistency {
-            Consistency::Stale => Ok(self.known_view()),
+            Consistency::Stale => Ok(self.local_view()),
             Consistency::Linearizable => {
                 let view = self.api.store.linearizable_view(self.context.deadline).await;
                 view.map(|view| self.within(view)).map_err(|error| errors::from_read(&error))
@@ -253,8 +259,9 @@ impl Call {
         }
     }
 
-    /// The same, as far as this replica knows.
-    pub(super) fn known_view(&self) -> View {
+    /// Returns this replica's possibly stale fleet state, limited to the pools in the caller's
+    /// scope.
+    pub(super) fn local_view(&self) -> View {
         self.within(self.api.store.view())
     }
 
@@ -265,13 +272,14 @@ impl Call {
         }
     }
 
-    /// An operator's authorship, under the call's request id: a retry is answered, not carried out again.
+    /// Returns the operator as an author keyed by the request id, so that a retry returns the
+    /// stored outcome instead of running again.
     pub(super) fn operator_once(&self, method: &str, message: &impl Message) -> Author {
         let author = Author::caller(self.context.principal.name());
         author.under(self.request_key(method, message))
     }
 
-    /// Under what a call's outcome is remembered.
+    /// Returns the idempotency key under which the call's outcome is stored.
     pub(super) fn request_key(&self, method: &str, message: &impl Message) -> RequestKey {
         let payload_hash = blake3::hash(&message.encode_to_vec()).as_bytes().to_vec().into();
         RequestKey {
@@ -283,7 +291,7 @@ impl Call {
     }
 }
 
-/// Refuses a node id that no node can have, before it is echoed, looked up or logged.
+/// Rejects a malformed node id before it is echoed, looked up or logged.
 pub(super) fn require_node_id(node_id: &str) -> Result<(), Status> {
     match NodeId::new(node_id) {
         Ok(_) => Ok(()),
@@ -291,15 +299,15 @@ pub(super) fn require_node_id(node_id: &str) -> Result<(), Status> {
     }
 }
 
-/// The error for a node that is not in the records and should register, after this time: agents that know
-/// `google.rpc.RetryInfo` keep to it.
+/// Returns the error for an unregistered node that should register after `wait`. Agents that
+/// support `google.rpc.RetryInfo` honor the delay.
 pub(super) fn register_after(node_id: &str, wait: Duration) -> Status {
     let message = unknown_node(node_id).message().to_owned();
     let details = ErrorDetails::with_retry_info(Some(wait));
     Status::with_error_details(Code::NotFound, message, details)
 }
 
-/// The error for a node that is not in the records.
+/// Returns the error for an unregistered node.
 pub(super) fn unknown_node(node_id: &str) -> Status {
     Status::not_found(format!("node not found: {node_id} is not registered; register it first"))
 }

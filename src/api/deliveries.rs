@@ -16,58 +16,64 @@ use tonic::Status;
 
 use super::{agent::agent_author, dispatch::propose_at_leader::tell_leader};
 
-/// The path under which the leader is told by another replica; it is no method of a public service.
+/// The internal path that followers use to report deliveries to the leader. It is not part of a
+/// public service.
 pub(super) const PATH: &str = "/navarch.internal/MarkDelivered";
-/// How long after a delivery it is noted. What is acknowledged by then, as most is, needs no note: the log has one entry
-/// less, and the acknowledgement nothing to wait behind.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// How long a note may take.
-const LIMIT: Duration = Duration::from_secs(5);
-/// Nodes whose deliveries wait to be noted; those of others stay `queued` until they are acknowledged.
+/// The delay before a delivery is recorded. Most commands are acknowledged within this time and
+/// need no delivery record, which saves a log entry and does not delay the acknowledgment.
+const RECORD_DELAY: Duration = Duration::from_secs(1);
+/// The timeout for recording one delivery.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of nodes with unrecorded deliveries. Commands for further nodes stay `queued`
+/// until they are acknowledged.
 const MAX_NODES: usize = 100_000;
-/// Notes under way at a time.
-const AT_ONCE: usize = 16;
+/// The maximum number of deliveries recorded concurrently.
+const MAX_CONCURRENT: usize = 16;
 
-/// Commands that were handed to agents by this replica, to be noted in the log. Losing one is harmless: the command
-/// is delivered until it is acknowledged either way.
+/// Records in the log the commands that this replica delivered to agents. Losing a record is
+/// harmless, because a command is redelivered until it is acknowledged.
 #[derive(Debug, Default)]
 pub(super) struct DeliveryRecorder {
-    handed: Mutex<BTreeMap<String, Vec<CommandId>>>,
-    news: Notify,
+    delivered: Mutex<BTreeMap<String, Vec<CommandId>>>,
+    notify: Notify,
 }
 
 impl DeliveryRecorder {
-    /// Notes that commands leave for their node with the answer that follows.
+    /// Queues a delivery record for commands that are about to be sent to a node.
     pub(super) fn note<'a>(&self, node_id: &str, ids: impl Iterator<Item = &'a CommandId>) {
         let mut ids = ids.peekable();
         if ids.peek().is_none() {
             return;
         }
         {
-            let mut handed = self.lock();
-            if handed.len() >= MAX_NODES && !handed.contains_key(node_id) {
+            let mut delivered = self.lock();
+            if delivered.len() >= MAX_NODES && !delivered.contains_key(node_id) {
                 return;
             }
-            // A later delivery of a node names all that the earlier one did, unless they have ended.
-            handed.insert(node_id.to_owned(), ids.cloned().collect());
+            // Overwriting is safe: a later delivery includes every unfinished command of an earlier
+            // one.
+            delivered.insert(node_id.to_owned(), ids.cloned().collect());
         }
-        self.news.notify_one();
+        self.notify.notify_one();
     }
 
-    /// Has deliveries noted, for ever.
+    /// Writes queued delivery records to the log. Never returns.
     pub(super) async fn run(&self, store: &FleetStore, replica: &Replica) {
         loop {
-            self.news.notified().await;
-            store.clock().sleep(PATIENCE).await;
-            let handed = std::mem::take(&mut *self.lock());
+            self.notify.notified().await;
+            store.clock().sleep(RECORD_DELAY).await;
+            let delivered = std::mem::take(&mut *self.lock());
             let view = store.view();
-            let marks: Vec<_> =
-                handed.into_iter().filter_map(|handed| mark(&view.fleet, handed)).collect();
-            for some in marks.chunks(AT_ONCE) {
-                let told = some.iter().map(|mark| tell(store, replica, mark));
-                let told = futures::future::join_all(told).await;
-                // Nobody leads, or the leader cannot keep up: the rest would only wait as long each.
-                if !told.contains(&true) {
+            let marks: Vec<_> = delivered
+                .into_iter()
+                .filter_map(|delivered| mark(&view.fleet, delivered))
+                .collect();
+            for some in marks.chunks(MAX_CONCURRENT) {
+                let recorded = some.iter().map(|mark| record(store, replica, mark));
+                let recorded = futures::future::join_all(recorded).await;
+                // If a whole batch failed, there is no leader or it is overloaded, and the
+                // remaining batches would time out too.
+                if !recorded.contains(&true) {
                     break;
                 }
             }
@@ -75,11 +81,12 @@ impl DeliveryRecorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<CommandId>>> {
-        self.handed.lock().unwrap_or_else(PoisonError::into_inner)
+        self.delivered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// What is still to be noted of a delivery.
+/// Builds the delivery record for the commands that are still queued. Returns `None` if there are
+/// none.
 fn mark(fleet: &FleetState, (node_id, ids): (String, Vec<CommandId>)) -> Option<MarkDelivered> {
     let queued = |id: &CommandId| {
         fleet.command(id.as_str()).is_some_and(|command| command.state == CommandState::Queued)
@@ -89,22 +96,25 @@ fn mark(fleet: &FleetState, (node_id, ids): (String, Vec<CommandId>)) -> Option<
     (!mark.command_ids.is_empty()).then_some(mark)
 }
 
-/// Notes a delivery here or at the leader; answers whether it is noted.
-async fn tell(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> bool {
-    let deadline = store.clock().now() + LIMIT;
+/// Records a delivery, through the leader if this replica is a follower. Returns whether it
+/// succeeded.
+async fn record(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> bool {
+    let deadline = store.clock().now() + RECORD_TIMEOUT;
     let result = if store.leadership_state().session().is_some() {
-        propose(store, mark.clone(), LIMIT).await.map_err(|status| status.message().to_owned())
+        propose(store, mark.clone(), RECORD_TIMEOUT)
+            .await
+            .map_err(|status| status.message().to_owned())
     } else {
         let call = RelayedCall { path: PATH.to_owned(), ..RelayedCall::default() };
         tell_leader(replica, call, mark, deadline).await
     };
     if let Err(problem) = &result {
-        tracing::debug!(node = mark.node_id, problem, "a delivery is not noted");
+        tracing::debug!(node = mark.node_id, problem, "failed to record a command delivery");
     }
     result.is_ok()
 }
 
-/// Notes a delivery in the log; on the leader only.
+/// Proposes a delivery record. Must be called on the leader.
 pub(super) async fn propose(
     store: &FleetStore,
     mark: MarkDelivered,

@@ -1,4 +1,4 @@
-//! Outcomes and failures as status codes.
+//! Converts internal errors to gRPC status codes.
 
 use navarch_cluster::{ExportError, MembershipError};
 use navarch_proto::{
@@ -8,14 +8,15 @@ use navarch_proto::{
 use navarch_store::{ProposeError, ReadError};
 use tonic::{Code, Status, metadata::AsciiMetadataValue};
 
-/// Marks an `unavailable` inside the process with what the forwarder may conclude; never leaves it.
+/// Metadata key that records whether a call that failed with `unavailable` may have taken effect.
+/// It is removed before the response is sent.
 const EFFECT: &str = "navarch-internal-effect";
-/// Certainly not carried out.
+/// The call definitely had no effect.
 pub(super) const EFFECT_NONE: &str = "none";
-/// May have been carried out.
+/// The call may have taken effect.
 pub(super) const EFFECT_UNKNOWN: &str = "unknown";
 
-/// The status of a proposal that was not accepted.
+/// Converts a failed proposal to a status.
 pub(super) fn from_propose(error: &ProposeError) -> Status {
     match error {
         ProposeError::Rejected { rejection, .. } => from_rejection(rejection),
@@ -25,14 +26,16 @@ pub(super) fn from_propose(error: &ProposeError) -> Status {
     }
 }
 
-/// The status of a read that could not be made fresh.
+/// Converts a failed linearizable read to a status.
 pub(super) fn from_read(error: &ReadError) -> Status {
     Status::unavailable(format!(
-        "{error}; ask another replica, or send `navarch-consistency: stale` for what this one knows"
+        "{error}; try another replica, or send `navarch-consistency: stale` to read this \
+         replica's local state"
     ))
 }
 
-/// Takes the mark off a handler's status: what the forwarder may conclude.
+/// Removes the effect marker from a handler's status and returns whether the call may have taken
+/// effect.
 pub(super) fn take_effect(status: &mut Status) -> Effect {
     match status.metadata_mut().remove(EFFECT) {
         None => Effect::Unspecified,
@@ -47,7 +50,7 @@ fn unavailable(message: String, effect: &'static str) -> Status {
     status
 }
 
-/// The status of what the log would refuse.
+/// Converts a state machine rejection to a status.
 pub(super) fn from_rejection(rejection: &Rejection) -> Status {
     Status::new(code(rejection.code()), rejection.message.clone())
 }
@@ -66,7 +69,7 @@ fn code(code: RejectionCode) -> Code {
     }
 }
 
-/// The status of a snapshot that was not handed out.
+/// Converts a failed snapshot export to a status.
 pub(super) fn from_export(error: &ExportError) -> Status {
     let message = error.to_string();
     match error {
@@ -77,7 +80,7 @@ pub(super) fn from_export(error: &ExportError) -> Status {
     }
 }
 
-/// The status of a change of the Raft group that was not made.
+/// Converts a failed Raft membership change to a status.
 pub(super) fn from_membership(error: &MembershipError) -> Status {
     let message = error.to_string();
     match error {
@@ -85,7 +88,7 @@ pub(super) fn from_membership(error: &MembershipError) -> Status {
         MembershipError::NotLeader { .. } | MembershipError::Stopping => {
             unavailable(message, EFFECT_NONE)
         }
-        // Adding, promoting and removing are safe to repeat.
+        // Adding, promoting and removing a replica are idempotent, so a retry is safe.
         MembershipError::Unknown { .. } => unavailable(message, EFFECT_UNKNOWN),
         MembershipError::Unreachable { .. }
         | MembershipError::Refused { .. }

@@ -1,49 +1,51 @@
-//! Everything that answers calls, on one port: Connect, gRPC and gRPC-Web alike.
+//! The API server. Serves Connect, gRPC and gRPC-Web on one port.
 //!
-//! A call travels `listener` → `connect` (one protocol inside) → `gate` (who is it, what may it) →
-//! `dispatcher` (here, or one hop to the leader) → a handler: convert, propose or read, convert.
+//! A call passes through `listener` → `connect` (converts every protocol to gRPC) → `gate`
+//! (authentication and authorization) → `dispatcher` (runs the call locally or forwards it to the
+//! leader) → a handler, which decodes the request, proposes or reads, and encodes the response.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `routes` | the table of methods: where each is carried out, by what, who may call it |
-//! | `concerns` | what a call is about, for callers who have some of the pools |
+//! | `routes` | method table: where each method runs, its handler, who may call it |
+//! | `concerns` | the subject of a call, for tokens that are scoped to some pools |
 //! | `gate` | tokens, deadlines, request ids |
-//! | `bought_machine` | machines that prove that they were bought |
-//! | `principal` | who was admitted, and by which token |
-//! | `other_replicas` | whether an agent could call another replica |
-//! | `dispatcher` | to the handlers, here or at the leader |
-//! | `forward_to_leader` | the way to the leader, with retries under one request id |
-//! | `hint` | where clients reach the leader |
-//! | `relay` | the leader's end of a relayed call |
-//! | `frame` | requests and answers as HTTP |
+//! | `bought_machine` | registration of launched instances with a launch credential |
+//! | `principal` | the authenticated caller and its token |
+//! | `other_replicas` | whether an agent can fail over to another replica |
+//! | `dispatcher` | routes calls to local handlers or to the leader |
+//! | `forward_to_leader` | forwarding to the leader, with retries under one request id |
+//! | `hint` | the leader's API address, for clients |
+//! | `relay` | the leader's side of a forwarded call |
+//! | `frame` | gRPC framing of requests and responses |
 //! | `services` | reflection and health |
-//! | `call` | what a handler gets |
-//! | `handler` | handlers as bytes in and bytes out |
-//! | `errors` | outcomes and failures as status codes |
-//! | `page` | paging of lists |
-//! | `waiters` | polls that wait for commands |
-//! | `deliveries` | notes in the log that commands reached their agents |
-//! | `register_pace` | when nodes that nobody knows should register |
-//! | `tell_leader` | puts what a replica has to tell into the log, where another one leads |
-//! | `watchers` | those who watch the journal, and what is sent to all of them |
-//! | `ui` | the fleet in a browser |
-//! | `day`, `gpu_figures`, `disk` | what the pages show and the log does not have |
-//! | `refusals` | calls with tokens that admit nobody, for the journal |
-//! | `strangers` | how slowly such calls are answered |
-//! | `weaknesses` | what strangers could make use of, for the status |
+//! | `call` | shared state and per-call context for handlers |
+//! | `handler` | type-erased handlers that take and return bytes |
+//! | `errors` | conversion of errors to status codes |
+//! | `page` | pagination |
+//! | `waiters` | long polls for commands |
+//! | `deliveries` | records command delivery in the log |
+//! | `register_pace` | rate limit for the registration of unknown nodes |
+//! | `tell_leader` | sends a follower's internal records to the leader |
+//! | `watchers` | event log watchers and their shared broadcast |
+//! | `ui` | the web UI |
+//! | `day`, `gpu_figures`, `disk` | data for the web UI that is not replicated |
+//! | `refusals` | reports failed authentication in the event log |
+//! | `strangers` | delays responses to failed authentication |
+//! | `weaknesses` | security warnings for the status |
 //! | `probes` | `/healthz`, `/readyz`, `/metrics` |
-//! | `event_stream` | the journal for browsers |
-//! | `program` | this program, for the agents of new machines |
-//! | `grpc_timeout` | the deadline of a gRPC call |
-//! | `metrics`, `exposition` | the series behind `/metrics`, and their text, made by one thread at a time |
-//! | `call_series`, `health_series`, `backup_series` | those of calls, of health rules, and of backups |
-//! | `agent/`, `operator/`, `cluster/` | one file a method, one service each |
+//! | `event_stream` | the event log as server-sent events |
+//! | `program` | serves this binary to new instances |
+//! | `grpc_timeout` | parses the deadline of a gRPC call |
+//! | `metrics`, `exposition` | the metrics at `/metrics`, and their cached text |
+//! | `call_series`, `health_series`, `backup_series` | metrics for calls, health rules and backups |
+//! | `agent/`, `operator/`, `cluster/` | one service each, with one file per method |
 
 mod agent;
 mod auth;
 mod call;
 mod cluster;
 mod deliveries;
+mod deprecated;
 mod dispatch;
 mod endpoints;
 mod errors;
@@ -58,14 +60,12 @@ mod ui;
 mod waiters;
 mod watchers;
 
-#[allow(deprecated, reason = "programs that use the old names go on working")]
-pub use self::dispatch::dispatcher::Forward;
 #[doc(hidden)]
 pub use self::{auth::principal::is_node_secret, operator::ProviderSource};
 pub use self::{
     auth::{
-        authorizer::{TokenGate, Tokens},
-        warnings::{CertificateProblems, Doors},
+        authorizer::{TokenAuthorizer, Tokens},
+        warnings::{CertificateProblems, SecuritySettings},
     },
     call::{Api, ApiParts, ControllerReports},
     dispatch::{dispatcher::Dispatcher, relay::RelayedCalls},
@@ -75,6 +75,11 @@ pub use self::{
         probes::{probes, probes_behind},
         services::services,
     },
-    other_replicas::OwnNames,
+    other_replicas::ReplicaAddresses,
     ui::ui,
+};
+#[allow(deprecated, reason = "released name")]
+pub use self::{
+    deprecated::{Doors, OwnNames, TokenGate},
+    dispatch::dispatcher::Forward,
 };

@@ -1,19 +1,20 @@
-//! Whether an agent could call another replica if the one that it calls is down.
+//! Detects whether an agent can fail over to another replica.
 
 use http::{HeaderMap, HeaderValue, header, request::Parts, uri::Authority};
 
-/// How many replicas a client can call; the clients of this project say it.
+/// The header in which Navarch clients report how many replicas they can call.
 const SERVERS: &str = "navarch-servers";
 
-/// What the first release's clients call themselves. They do not say how many replicas they can call.
-const OWN_CLIENTS: &[u8] = b"navarch/";
+/// The user agent prefix of Navarch clients. Clients of the first release send no replica count.
+const NAVARCH_USER_AGENT: &[u8] = b"navarch/";
 
-/// The names under which clients reach this replica and no other.
+/// The addresses at which clients reach this replica and no other.
 #[derive(Clone, Debug, Default)]
-pub struct OwnNames(Vec<String>);
+pub struct ReplicaAddresses(Vec<String>);
 
-impl OwnNames {
-    /// From where clients reach the replica, and where the other replicas do: the host is the same, the port is the clients'.
+impl ReplicaAddresses {
+    /// Builds the list from the hosts of the public address and the peer address, each combined
+    /// with the public port.
     pub fn new(public_address: &str, peer_address: &str) -> Self {
         let Some(public) = authority(public_address) else { return Self::default() };
         let port = public.port_u16();
@@ -25,9 +26,10 @@ impl OwnNames {
         Self(hosts.map(name).collect())
     }
 
-    /// Whether a caller knows this replica alone: it calls the replica by the replica's own name, and does not say that it knows
-    /// others. A name that all replicas share leads to another one in time.
-    pub(super) fn are_all_that(&self, parts: &Parts) -> bool {
+    /// Returns whether the caller knows only this replica: it used an address unique to this
+    /// replica and reported no others. A name shared by all replicas eventually resolves to another
+    /// one, so it does not count.
+    pub(super) fn is_only_known_replica(&self, parts: &Parts) -> bool {
         if knows_others(&parts.headers) {
             return false;
         }
@@ -45,11 +47,11 @@ fn knows_others(headers: &HeaderMap) -> bool {
         None => headers
             .get(header::USER_AGENT)
             .map(HeaderValue::as_bytes)
-            .is_some_and(|agent| agent.starts_with(OWN_CLIENTS)),
+            .is_some_and(|agent| agent.starts_with(NAVARCH_USER_AGENT)),
     }
 }
 
-/// Of `host:port` or a URL.
+/// Returns the host and port of a `host:port` address or a URL.
 fn authority(address: &str) -> Option<Authority> {
     let address = address.split_once("://").map_or(address, |(_, rest)| rest);
     address.trim_end_matches('/').parse().ok()
@@ -69,10 +71,9 @@ mod tests {
         request.body(()).unwrap().into_parts().0
     }
 
-    /// Without it nobody would learn that a node is lost with one replica, or everybody be warned of agents that are safe.
     #[test]
-    fn an_agent_that_knows_one_address_calls_the_replica_by_its_own() {
-        let names = OwnNames::new("https://r1.example:50051", "10.0.0.1:50052");
+    fn agent_that_knows_only_one_replica_is_detected() {
+        let names = ReplicaAddresses::new("https://r1.example:50051", "10.0.0.1:50052");
         let path = "/navarch.ControlPlaneService/SendHeartbeat";
         type Headers = &'static [(&'static str, &'static str)];
         let table: [(&str, Headers, bool); 8] = [
@@ -87,8 +88,11 @@ mod tests {
         ];
         for (authority, headers, alone) in table {
             let parts = parts(&format!("{authority}{path}"), headers);
-            assert_eq!(names.are_all_that(&parts), alone, "{authority} {headers:?}");
+            assert_eq!(names.is_only_known_replica(&parts), alone, "{authority} {headers:?}");
         }
-        assert!(!OwnNames::default().are_all_that(&parts(path, &[("host", "r1:50051")])));
+        assert!(
+            !ReplicaAddresses::default()
+                .is_only_known_replica(&parts(path, &[("host", "r1:50051")]))
+        );
     }
 }

@@ -1,14 +1,17 @@
-//! Lists: paging, and filters by enum. Lists are ordered by id, and a page's token is the last id on it.
+//! Pagination and enum filters for list methods. Lists are sorted by id, and a page token is the
+//! last id of the previous page.
 
 use prost::Message;
 use tonic::Status;
 
-/// Unpaged answers over this many bytes are refused before the transport breaks them off.
+/// The maximum response size in bytes. A larger unpaginated list is rejected before it hits the
+/// transport limit.
 const MAX_BYTES: usize = navarch_proto::frame::MAX_MESSAGE - 1024;
-/// A repeated field costs a tag and a length beside its message.
+/// The encoding overhead of one element of a repeated field: a tag and a length.
 const PER_ITEM: usize = 6;
 
-/// Takes the next `size` of `items` (0: all), and the token of the page after them, empty on the last.
+/// Returns the next `size` items (all if `size` is 0) and the next page's token, which is empty on
+/// the last page.
 pub(super) fn page<T, M: Message>(
     items: impl Iterator<Item = T>,
     size: u32,
@@ -29,8 +32,8 @@ pub(super) fn page<T, M: Message>(
         }
         if bytes > MAX_BYTES {
             return Err(Status::resource_exhausted(format!(
-                "the list is longer than {MAX_BYTES} bytes; ask for it in pages: set `page_size` and \
-                 follow `next_page_token`"
+                "the list is longer than {MAX_BYTES} bytes; request it in pages: set `page_size` \
+                 and follow `next_page_token`"
             )));
         }
         last = id(&item);
@@ -39,10 +42,12 @@ pub(super) fn page<T, M: Message>(
     Ok((page, if items.peek().is_some() { last } else { String::new() }))
 }
 
-/// The enum value that a filter names; an error for a number that is none of its values.
+/// Converts a filter's number to its enum value, or fails if the number is not a valid value.
 pub(super) fn known_enum<E: TryFrom<i32>>(field: &str, value: i32) -> Result<E, Status> {
     E::try_from(value).map_err(|_| {
-        Status::invalid_argument(format!("{field} {value} is no value of its enum; 0 is no filter"))
+        Status::invalid_argument(format!(
+            "{field} {value} is not a valid enum value; use 0 for no filter"
+        ))
     })
 }
 
@@ -65,18 +70,16 @@ mod tests {
         }
     }
 
-    /// Without it a page could be skipped, repeated, or follow the last one for ever.
     #[test]
-    fn pages_cover_the_list_once() {
+    fn pagination_returns_each_item_exactly_once() {
         assert_eq!(pages_of(5, 2), [vec![1, 2], vec![3, 4], vec![5]]);
         assert_eq!(pages_of(4, 2), [vec![1, 2], vec![3, 4]]);
         assert_eq!(pages_of(3, 0), [vec![1, 2, 3]]);
         assert_eq!(pages_of(0, 2), [Vec::<u32>::new()]);
     }
 
-    /// Without it an unpaged list would break off in the transport, with an error that helps nobody.
     #[test]
-    fn a_list_over_the_limit_says_how_to_page() {
+    fn oversized_list_error_suggests_pagination() {
         let big = || std::iter::repeat_n(vec![0_u8; 8 * 1024 * 1024], 9);
         let error = page(big(), 0, |_| String::new(), Clone::clone).unwrap_err();
         assert_eq!(error.code(), tonic::Code::ResourceExhausted);

@@ -1,26 +1,28 @@
-//! How many replicas may still fail. The web UI, the CLI and the metrics all compute it here, from
-//! the response of `ListReplicas`.
+//! Computes how many more replicas can fail without losing quorum. The web UI, the CLI and the
+//! metrics all derive this from the `ListReplicas` response.
 
 use std::{fmt, time::Duration};
 
 use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
 
-/// The contact limit for responses of releases up to 0.2.0, which contain no states.
+/// How long a replica may be out of contact before it counts as unreachable. Used for responses
+/// from releases up to 0.2.0, which report no replica states.
 const DEFAULT_CONTACT_LIMIT: Duration = Duration::from_secs(2);
-/// A replica may lack this many committed entries and still count as live. The promotion of a
-/// learner waits for the same distance.
+/// A replica may lack this many committed entries and still count as live. Promoting a learner uses
+/// the same threshold.
 const MAX_MISSING_ENTRIES: u64 = 256;
 
 /// The state of one replica, as `ReplicaInfo.state` names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplicaState {
-    /// It leads, or it answers the leader and has nearly all committed entries.
+    /// The replica is the leader, or it responds to the leader and has nearly all committed
+    /// entries.
     Live,
-    /// It answers, but cannot acknowledge a write until it has caught up.
+    /// The replica responds, but cannot acknowledge a write until it has caught up.
     Behind,
-    /// It has not answered the leader within the contact limit.
+    /// The replica has not responded to the leader within the contact limit.
     Unreachable,
-    /// The reporting replica has no evidence: it does not lead, or it was just elected.
+    /// The reporting replica has no information, because it is not the leader or was just elected.
     Unknown,
 }
 
@@ -41,8 +43,8 @@ impl ReplicaState {
     }
 }
 
-/// Whether the reporting replica knows how far this replica's log reaches. If it does not,
-/// `applied_index` and `lag` are placeholders, and must not be shown.
+/// Returns whether the reporting replica knows this replica's log position. If not, `applied_index`
+/// and `lag` are placeholders and must not be shown.
 pub fn has_progress(replica: &ReplicaInfo) -> bool {
     replica.applied_index > 0
 }
@@ -53,8 +55,8 @@ pub fn known_lag(replica: &ReplicaInfo) -> Option<u64> {
     is_known.then_some(replica.lag)
 }
 
-/// Whether the replica has never answered this leader. Its last contact then counts from the
-/// election, and is only a lower bound.
+/// Returns whether the replica has never responded to this leader. Its last-contact age is then
+/// measured from the election and is only a lower bound.
 pub fn never_answered(replica: &ReplicaInfo) -> bool {
     ReplicaState::of(replica) == ReplicaState::Unreachable && !has_progress(replica)
 }
@@ -79,20 +81,20 @@ pub(crate) fn set_states(group: &mut ListReplicasResponse, contact_limit: Durati
     }
 }
 
-/// Completes the response of another process, which may run a release that reports no states.
+/// Fills in missing replica states in a response from a server that may run an older release.
 pub fn with_states(mut group: ListReplicasResponse) -> ListReplicasResponse {
     set_states(&mut group, DEFAULT_CONTACT_LIMIT);
     group
 }
 
-/// What follows from the states of the voters.
+/// The group's fault tolerance, derived from the states of the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook {
     /// Writes continue without a pause if this many more voters fail.
     Tolerates(usize),
-    /// The reporting replica leads or has led, and cannot reach a majority of the voters.
+    /// The reporting replica is or was the leader, and cannot reach a majority of the voters.
     NoMajority,
-    /// The reporting replica knows no leader. It may itself be cut off from a working group.
+    /// The reporting replica knows no leader. It may itself be partitioned from a working group.
     NoLeader,
     /// There is a leader, but the state of a voter is not known.
     Unknown,
@@ -105,7 +107,7 @@ pub struct Redundancy<'a> {
 }
 
 impl<'a> Redundancy<'a> {
-    /// The states in `group` must be set.
+    /// Wraps a `ListReplicas` response whose replica states are already set.
     pub fn of(group: &'a ListReplicasResponse) -> Self {
         Self { group }
     }
@@ -129,12 +131,12 @@ impl<'a> Redundancy<'a> {
         Some(self.live()? + self.names(ReplicaState::Behind).len())
     }
 
-    /// Whether every voter is known to be live.
+    /// Returns whether every voter is known to be live.
     pub fn is_complete(self) -> bool {
         self.live() == Some(self.voters())
     }
 
-    /// Whether a voter is not live, and the group may not survive another failure.
+    /// Returns whether some voter is not live and the group may not survive another failure.
     pub fn is_critical(self) -> bool {
         let outlook = self.outlook();
         !self.is_complete()
@@ -249,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn only_live_voters_count() {
+    fn only_live_voters_count_toward_redundancy() {
         let table: [(&[Progress], &str); 11] = [
             (&[LEADER], "no replica may fail"),
             (&[LEADER, UP], "no replica may fail"),
@@ -280,12 +282,12 @@ mod tests {
     }
 
     #[test]
-    fn writes_in_flight_do_not_make_followers_behind() {
+    fn in_flight_writes_do_not_mark_followers_as_behind() {
         assert_eq!(line(group(&[(None, 12_000), UP, UP], &[])), "one replica may fail");
     }
 
     #[test]
-    fn voter_that_is_behind_still_belongs_to_the_majority() {
+    fn lagging_voter_still_counts_toward_majority() {
         let expected = "r3 is unreachable; r2 is far behind; no further replica may fail";
         assert_eq!(line(group(&[LEADER, BEHIND, DOWN], &[])), expected);
     }
@@ -294,13 +296,14 @@ mod tests {
     fn new_leader_does_not_count_a_voter_that_has_not_answered() {
         let expected = "unknown, because r3 has not answered the leader yet";
         assert_eq!(line(group(&[LEADER, UP, NO_DATA], &[])), expected);
-        // A leader of 0.2.0 reports its last contact with its predecessor for such a voter.
+        // For a voter that has not responded yet, a 0.2.0 leader reports its last contact with the
+        // previous leader.
         let short_log = [(None, 20), (Some(80), 20), (Some(700), 0)];
         assert_eq!(line(group(&short_log, &[])), expected);
     }
 
     #[test]
-    fn follower_claims_neither_redundancy_nor_a_lost_majority() {
+    fn redundancy_is_unknown_when_reported_by_follower() {
         let mut seen = group(&[NO_DATA, (None, 9_000), NO_DATA], &[]);
         seen.answered_by = 2;
         assert_eq!(line(seen.clone()), "unknown, because r2 answered instead of the leader");
@@ -310,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn states_of_a_leader_with_long_heartbeat_intervals_are_kept() {
+    fn replica_states_set_by_leader_are_not_recomputed() {
         let mut slow = group(&[LEADER, (Some(4_000), 9_000), DOWN], &[]);
         set_states(&mut slow, Duration::from_secs(20));
         assert_eq!(line(slow), "r3 is unreachable; no further replica may fail");

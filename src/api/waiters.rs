@@ -8,12 +8,15 @@ use navarch_store::{FleetStore, View};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// How many events one look at the journal takes; with more than that to catch up, everybody is woken.
-const EVENTS_PER_LOOK: usize = 10_000;
-/// Between two looks: a command that comes in a burst of other changes waits no longer for its poll.
-const LOOK_REST: Duration = Duration::from_millis(2);
+/// The maximum number of events scanned per check. If more are pending, all polls are woken
+/// instead.
+const EVENTS_PER_CHECK: usize = 10_000;
+/// The minimum interval between checks for new events. It bounds the extra latency of a command
+/// during a burst of changes.
+const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Polls that wait for commands, by node: a command wakes its own node's poll and no other.
+/// The long polls that are waiting for commands, indexed by node so that a command wakes only its
+/// node's polls.
 #[derive(Default)]
 pub(super) struct Waiters {
     polls: Mutex<HashMap<String, Waiting>>,
@@ -24,7 +27,7 @@ struct Waiting {
     count: usize,
 }
 
-/// One poll that waits; leaves the table when dropped.
+/// A registered long poll, which is unregistered on drop.
 pub(super) struct Waiter {
     waiters: Arc<Waiters>,
     node_id: String,
@@ -32,7 +35,7 @@ pub(super) struct Waiter {
 }
 
 impl Waiters {
-    /// Enters a poll. Enter first and look for commands afterwards, so that none falls in between.
+    /// Registers a poll. Call this before checking for commands, so that no command is missed.
     pub(super) fn enter(self: &Arc<Self>, node_id: &str) -> Waiter {
         let mut polls = self.lock();
         let waiting = polls
@@ -43,16 +46,16 @@ impl Waiters {
         Waiter { waiters: Arc::clone(self), node_id: node_id.to_owned(), notify }
     }
 
-    /// Wakes polls whose node got a command, until `stop`.
+    /// Wakes the polls of nodes that receive a command, until `stop` is canceled.
     pub(super) async fn run(self: Arc<Self>, store: FleetStore, stop: CancellationToken) {
-        let mut views = store.paced_views(LOOK_REST);
+        let mut views = store.paced_views(CHECK_INTERVAL);
         let mut seen = views.newest().fleet.last_event_index();
         while let Some(Some(View { fleet, .. })) = stop.run_until_cancelled(views.next()).await {
             let newest = fleet.last_event_index();
-            if newest.saturating_sub(seen) > EVENTS_PER_LOOK as u64 {
+            if newest.saturating_sub(seen) > EVENTS_PER_CHECK as u64 {
                 self.lock().values().for_each(|waiting| waiting.notify.notify_waiters());
             } else {
-                for event in fleet.events_since(seen, EVENTS_PER_LOOK) {
+                for event in fleet.events_since(seen, EVENTS_PER_CHECK) {
                     if event.kind == "command-queued" {
                         self.wake(event.subject.strip_prefix("node/").unwrap_or_default());
                     }
@@ -74,7 +77,8 @@ impl Waiters {
 }
 
 impl Waiter {
-    /// Resolves when the node may have got a command after this was called.
+    /// Returns a future that resolves when a command may have been queued for the node since this
+    /// call.
     pub(super) fn woken(&self) -> tokio::sync::futures::Notified<'_> {
         self.notify.notified()
     }

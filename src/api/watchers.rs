@@ -13,89 +13,92 @@ use navarch_host::Instant;
 use navarch_proto::frame;
 use tonic::Status;
 
-/// Pieces of the journal kept: those who follow it are at one of its last few ends.
-const KEPT: usize = 16;
-/// Events of a piece at most, and after how many bytes it ends.
-pub(super) const MOST_EVENTS: usize = 1_000;
-const ENOUGH_BYTES: usize = 256 * 1024;
-/// Between two looks of one watcher at the journal, while much happens: ten looks a second of a thousand watchers
-/// leave writes the processor, and a few see an event at once.
-pub(super) const SHORTEST_REST: Duration = Duration::from_millis(10);
-const REST_BY_WATCHER: Duration = Duration::from_micros(100);
-/// Bytes a second that all watchers of this replica are sent together, about 130,000 events; beyond that they fall
-/// behind, as far as the journal goes back. A thousand who follow all of a busy journal would take more of the processor
-/// than writes do.
+/// The number of encoded chunks that are cached. Watchers that keep up need only the latest few.
+const CACHED_CHUNKS: usize = 16;
+/// The maximum number of events in a chunk.
+pub(super) const MAX_CHUNK_EVENTS: usize = 1_000;
+const CHUNK_BYTES: usize = 256 * 1024;
+/// The minimum interval between a watcher's polls of the event log. The interval grows with the
+/// number of watchers: a few get events almost immediately, and a thousand poll ten times per
+/// second, which leaves CPU for writes.
+pub(super) const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+const INTERVAL_PER_WATCHER: Duration = Duration::from_micros(100);
+/// The total send rate for all watchers of this replica, about 130,000 events per second. Above it,
+/// watchers lag, up to the event log's retention. Without a limit, a thousand watchers of a busy
+/// event log would use more CPU than the writes.
 const BYTES_PER_SECOND: u64 = 32 << 20;
-/// The longest that a watcher waits for its next share.
+/// The longest time that the rate limit delays a watcher.
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
-/// What may be sent at once after a rest, as time at that rate.
+/// The burst allowance after an idle period, expressed as time at the full rate.
 const BURST: Duration = Duration::from_secs(1);
 
-/// Those who watch the journal at this replica.
+/// The chunk cache and rate limit shared by all event log watchers on this replica.
 #[derive(Default)]
 pub(super) struct Watchers {
     open: AtomicUsize,
-    pieces: Mutex<VecDeque<Piece>>,
-    /// When all that was sent so far would be, had it been sent at the rate that is allowed.
+    chunks: Mutex<VecDeque<EventChunk>>,
+    /// The time at which everything sent so far would have finished sending at the allowed rate.
     paid_until: Mutex<Option<Instant>>,
 }
 
-/// Consecutive events as they are sent to everybody.
+/// Consecutive events, encoded once for all watchers.
 #[derive(Clone)]
-struct Piece {
-    /// The event before the first.
+struct EventChunk {
+    /// The index of the event that precedes the chunk.
     after: u64,
     last: u64,
     frames: Bytes,
 }
 
-/// A watcher that is there.
+/// Counts as one open watcher until dropped.
 pub(super) struct WatcherGuard(Arc<Watchers>);
 
 impl Watchers {
-    /// One more, until the answer is dropped.
+    /// Registers a watcher until the returned guard is dropped.
     pub(super) fn enter(self: &Arc<Self>) -> WatcherGuard {
         self.open.fetch_add(1, Ordering::Relaxed);
         WatcherGuard(Arc::clone(self))
     }
 
-    /// How long each rests between two looks at the journal.
+    /// Returns the interval between a watcher's polls of the event log.
     pub(super) fn rest(&self) -> Duration {
         let open = u32::try_from(self.open.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
-        SHORTEST_REST.max(REST_BY_WATCHER.saturating_mul(open))
+        MIN_POLL_INTERVAL.max(INTERVAL_PER_WATCHER.saturating_mul(open))
     }
 
-    /// Takes note of `bytes` that are sent to one of them; from when on it may be sent more.
+    /// Charges `bytes` against the shared rate limit and returns the earliest time for the
+    /// watcher's next send.
     pub(super) fn charge(&self, bytes: usize, now: Instant) -> Instant {
         let cost = Duration::from_nanos(bytes as u64 * 1_000_000_000 / BYTES_PER_SECOND);
         let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
         let until = paid_until.map_or(now, |until| until.max(now)) + cost;
-        // Who took what it was sent and went away must not be waited for by those who stay.
+        // The debt is capped so that watchers that have disconnected do not delay the remaining
+        // ones for long.
         let until = until.min(now + LONGEST_WAIT);
         *paid_until = Some(until);
         now.max(until - BURST)
     }
 
-    /// Events after `seen` as gRPC frames, and the last of them; none: nothing came after it. They are encoded once
-    /// for all who have seen as much.
+    /// Returns the next chunk of events after `seen` as its last index and its gRPC frames, or
+    /// `None` if there are no new events. Watchers at the same position share one encoding.
     ///
     /// # Errors
     ///
-    /// If an event is larger than a message may be.
+    /// Fails if an event exceeds the maximum message size.
     pub(super) fn frames_after(
         &self,
         fleet: &FleetState,
         seen: u64,
     ) -> Result<Option<(u64, Bytes)>, Status> {
-        let mut pieces = self.pieces.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(piece) = pieces.iter().rev().find(|piece| piece.after == seen) {
-            return Ok(Some((piece.last, piece.frames.clone())));
+        let mut chunks = self.chunks.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(chunk) = chunks.iter().rev().find(|chunk| chunk.after == seen) {
+            return Ok(Some((chunk.last, chunk.frames.clone())));
         }
         let Some((last, frames)) = framed(fleet, seen, |_| true)? else { return Ok(None) };
-        if pieces.len() == KEPT {
-            pieces.pop_front();
+        if chunks.len() == CACHED_CHUNKS {
+            chunks.pop_front();
         }
-        pieces.push_back(Piece { after: seen, last, frames: frames.clone() });
+        chunks.push_back(EventChunk { after: seen, last, frames: frames.clone() });
         Ok(Some((last, frames)))
     }
 }
@@ -106,26 +109,29 @@ impl Drop for WatcherGuard {
     }
 }
 
-/// The events after `seen` that `wanted` names, as gRPC frames, and the last event that was looked at; none: nothing
-/// came after `seen`.
+/// Encodes the events after `seen` that match `wanted`. Returns the index of the last event
+/// examined and the gRPC frames, or `None` if there are no new events.
 ///
 /// # Errors
 ///
-/// If an event is larger than a message may be.
+/// Fails if an event exceeds the maximum message size.
 pub(super) fn framed(
     fleet: &FleetState,
     seen: u64,
     wanted: impl Fn(&navarch_proto::api::FleetEvent) -> bool,
 ) -> Result<Option<(u64, Bytes)>, Status> {
     let (mut last, mut frames) = (None, Vec::new());
-    for event in fleet.events_since(seen, MOST_EVENTS) {
+    for event in fleet.events_since(seen, MAX_CHUNK_EVENTS) {
         last = Some(event.index);
         if wanted(event) {
             frames.extend(frame::encode(&**event).map_err(|bytes| {
-                Status::internal(format!("event {} takes {bytes} bytes", event.index))
+                Status::internal(format!(
+                    "event {} is too large to send: {bytes} bytes",
+                    event.index
+                ))
             })?);
         }
-        if frames.len() >= ENOUGH_BYTES {
+        if frames.len() >= CHUNK_BYTES {
             break;
         }
     }
@@ -154,10 +160,8 @@ mod tests {
         indices
     }
 
-    /// Without it a watcher would be sent what it has seen, miss what came while others were served, or each would
-    /// have all events encoded for itself.
     #[test]
-    fn all_who_have_seen_as_much_share_what_comes_next() {
+    fn watchers_at_the_same_index_share_one_encoded_chunk() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let watchers = Watchers::default();
@@ -180,19 +184,21 @@ mod tests {
         assert!(after(last).is_none());
         add("c");
         let (again, shared) = after(start).unwrap();
-        assert_eq!((again, shared.as_ptr()), (last, frames.as_ptr()), "encoded once");
+        assert_eq!(
+            (again, shared.as_ptr()),
+            (last, frames.as_ptr()),
+            "the chunk must be encoded only once"
+        );
         let (end, rest) = after(again).unwrap();
         assert_eq!((end, indices(rest)), (start + 3, vec![start + 3]));
         let fleet = store.view().fleet;
-        let (looked_at, of_b) =
+        let (last_examined, of_b) =
             framed(&fleet, start, |event| event.subject == "node/b").unwrap().unwrap();
-        assert_eq!((looked_at, indices(of_b)), (start + 3, vec![start + 2]));
+        assert_eq!((last_examined, indices(of_b)), (start + 3, vec![start + 2]));
     }
 
-    /// Without it many watchers of a busy journal would have writes wait for them, or one that comes back late would
-    /// be made to wait where nobody else is.
     #[test]
-    fn what_all_are_sent_together_has_a_rate() {
+    fn total_send_rate_of_watchers_is_limited() {
         let watchers = Watchers::default();
         let clock = navarch_host::Clock::fake(navarch_host::FakeClock::new(0));
         let now = clock.now();
@@ -206,15 +212,14 @@ mod tests {
         assert_eq!(watchers.charge(second, later), later);
     }
 
-    /// Without it a thousand watchers would take the processor from writes, or a single one wait for what happens.
     #[test]
-    fn many_look_less_often() {
+    fn poll_interval_grows_with_the_number_of_watchers() {
         let watchers = Arc::<Watchers>::default();
         let one = watchers.enter();
-        assert_eq!(watchers.rest(), SHORTEST_REST);
+        assert_eq!(watchers.rest(), MIN_POLL_INTERVAL);
         let many: Vec<_> = (1..1_000).map(|_| watchers.enter()).collect();
         assert_eq!(watchers.rest(), Duration::from_millis(100));
         drop((one, many));
-        assert_eq!(watchers.rest(), SHORTEST_REST);
+        assert_eq!(watchers.rest(), MIN_POLL_INTERVAL);
     }
 }

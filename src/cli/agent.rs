@@ -16,93 +16,94 @@ use super::{
     signals,
 };
 
-/// The token that admits the node calls only; it need not be able to change the fleet.
+/// Environment variable for the agent token, which only needs permission for node RPCs.
 const AGENT_TOKEN_VARIABLE: &str = "NAVARCH_AGENT_TOKEN";
 
-/// Where Linux hands out its log.
 const KERNEL_LOG: &str = "/dev/kmsg";
 
-/// The fewest and the most events, and bytes of events, that an agent may be told to keep.
+/// Minimum and maximum of `--event-queue-events`. `BYTES` is the range of `--event-queue-bytes`.
 const EVENTS: (usize, usize) = (1_000, 1_000_000);
 const BYTES: (usize, usize) = (256 << 10, 1 << 30);
 
-/// GPUs that a machine can be made to look as if it had.
-const MOST_FAKE_GPUS: i64 = 64;
+/// Maximum value of `--fake-gpus`.
+const MAX_FAKE_GPUS: i64 = 64;
 
 /// `navarch agent`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AgentArguments {
-    /// The provider's own id of this machine, which is how a node meets its instance record; `auto` asks the cloud that --notices
-    /// names, else cloud-init
+    /// The provider's instance ID, which links this node to its instance record; `auto` queries the
+    /// cloud set by --notices, or else cloud-init
     #[arg(long, value_name = "ID")]
     node_id: String,
-    /// The pool that this node counts towards
+    /// Pool that this node belongs to
     #[arg(long)]
     pool: Option<String>,
-    /// The provider that this machine was rented from
+    /// Provider of this machine
     #[arg(long, default_value = "")]
     provider: String,
-    /// The region that this machine stands in
+    /// Region of this machine
     #[arg(long, default_value = "")]
     region: String,
-    /// The zone that this machine stands in
+    /// Zone of this machine
     #[arg(long, default_value = "")]
     zone: String,
-    /// What kind of machine this is
+    /// Instance type of this machine
     #[arg(long, default_value = "")]
     instance_type: String,
-    /// A label of this node; may be repeated
+    /// Label to set on this node; may be repeated
     #[arg(long = "label", value_name = "K=V", value_parser = parse_pair)]
     labels: Vec<(String, String)>,
-    /// The address under which this node is reached from outside
+    /// External IP address of this node
     #[arg(long, value_name = "IP")]
     external_ip: Option<String>,
-    /// Pretend to have so many GPUs instead of asking NVML
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=MOST_FAKE_GPUS))]
+    /// Simulate N GPUs instead of querying NVML
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(0..=MAX_FAKE_GPUS))]
     fake_gpus: Option<u8>,
-    /// How many GPUs this node should have; fewer fail its boot check
+    /// Expected number of GPUs; the boot check fails if the node has fewer
     #[arg(long, value_name = "N")]
     expected_gpus: Option<usize>,
-    /// A program, or a socket, that a run-diagnostic command may use by this name; may be repeated. `reset-gpu` and `reboot` allow
-    /// these repairs
+    /// Program or socket that run-diagnostic commands may invoke by this name; may be repeated. The
+    /// names `reset-gpu` and `reboot` enable those repairs
     #[arg(long = "diagnostic", value_name = "NAME=/PROGRAM ARG...", value_parser = Diagnostic::parse)]
     diagnostics: Vec<(String, Diagnostic)>,
-    /// How long such a program may run before it is killed, with whatever it started
+    /// Time limit for a diagnostic, after which it is killed along with its child processes
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse_positive)]
     diagnostic_timeout: Duration,
-    /// Where executed commands and health events outlive the agent; without it they are in memory only
+    /// Directory that keeps command history and health events across restarts; if unset, they are
+    /// kept in memory only
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
-    /// Health events kept while no report gets through; the least severe go first
+    /// Maximum number of health events to queue while reports fail; the least severe are dropped
+    /// first
     #[arg(long, value_name = "N", default_value_t = OutboxBounds::default().events, value_parser = parse_events)]
     event_queue_events: usize,
-    /// Bytes of health events kept while no report gets through
+    /// Maximum size of the health events to queue while reports fail
     #[arg(long, value_name = "BYTES", default_value_t = OutboxBounds::default().bytes, value_parser = parse_bytes)]
     event_queue_bytes: usize,
-    /// Where the kernel log is read for XIDs: a device, a file of such lines, or `none` [default: /dev/kmsg, with
-    /// --fake-gpus none]
+    /// Kernel log to scan for XIDs: a device, a file in the same format, or `none` [default:
+    /// /dev/kmsg, or none with --fake-gpus]
     #[arg(long, value_name = "PATH")]
     kmsg: Option<PathBuf>,
-    /// Report what DCGM finds, asked through this program [suggested: /usr/bin/dcgmi]
+    /// Path to dcgmi; enables reporting of DCGM health results [suggested: /usr/bin/dcgmi]
     #[arg(long, value_name = "DCGMI")]
     dcgm: Option<PathBuf>,
-    /// Ask this cloud's metadata service whether it is about to take the machine away
+    /// Poll this cloud's metadata service for interruption and maintenance notices
     #[arg(long, value_enum, value_name = "CLOUD")]
-    notices: Option<NoticesOf>,
-    /// Where that service is, if not at the address that the cloud gives it
+    notices: Option<NoticeCloud>,
+    /// URL of the metadata service, if it differs from the cloud's standard address
     #[arg(long, value_name = "URL", requires = "notices")]
     metadata_url: Option<String>,
-    /// Where the machine's own /proc is, for an agent in a container
+    /// Path to the host's /proc, for an agent that runs in a container
     #[arg(long, value_name = "DIR", default_value = "/proc")]
     proc_dir: PathBuf,
 }
 
-/// Clouds whose notices are understood.
+/// Clouds whose interruption notices are supported.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum NoticesOf {
+enum NoticeCloud {
     /// AWS: spot interruptions and scheduled events.
     Aws,
-    /// Google Cloud: preemption and maintenance of the host.
+    /// Google Cloud: preemption and host maintenance.
     Gcp,
 }
 
@@ -129,8 +130,8 @@ impl AgentArguments {
 
     fn notice_source(&self) -> Option<NoticeSource> {
         let source = match self.notices? {
-            NoticesOf::Aws => NoticeSource::aws(),
-            NoticesOf::Gcp => NoticeSource::gcp(),
+            NoticeCloud::Aws => NoticeSource::aws(),
+            NoticeCloud::Gcp => NoticeSource::gcp(),
         };
         Some(match &self.metadata_url {
             Some(url) => source.at(url),
@@ -168,23 +169,24 @@ impl AgentArguments {
     }
 }
 
-/// The settings' options, with an agent's patience and token.
+/// Returns the agent's client options, with the TLS options from the global settings.
 fn client_options(invocation: &Invocation) -> ClientOptions {
     let settings = invocation.client_options();
-    let usual =
+    let defaults =
         navarch_agent::client_options(invocation.clock.clone(), Arc::clone(&invocation.spawner));
     ClientOptions {
         token: agent_token(invocation),
         ca_file: settings.ca_file,
         insecure: settings.insecure,
-        ..usual
+        ..defaults
     }
 }
 
-/// The agents' own token where there is one, else everybody's.
+/// Returns the token in `NAVARCH_AGENT_TOKEN` if it is set, and otherwise the general client token.
 pub(crate) fn agent_token(invocation: &Invocation) -> Option<SecretString> {
-    let own = env::var(AGENT_TOKEN_VARIABLE).ok();
-    own.filter(|token| !token.is_empty())
+    let from_env = env::var(AGENT_TOKEN_VARIABLE).ok();
+    from_env
+        .filter(|token| !token.is_empty())
         .map(SecretString::from)
         .or_else(|| invocation.settings.token.clone())
 }
@@ -197,10 +199,10 @@ fn parse_bytes(text: &str) -> Result<usize, String> {
     within(text, BYTES)
 }
 
-fn within(text: &str, (least, most): (usize, usize)) -> Result<usize, String> {
+fn within(text: &str, (min, max): (usize, usize)) -> Result<usize, String> {
     match text.parse() {
-        Ok(number) if (least..=most).contains(&number) => Ok(number),
-        _ => Err(format!("`{text}` is no number from {least} to {most}")),
+        Ok(number) if (min..=max).contains(&number) => Ok(number),
+        _ => Err(format!("`{text}` is not a number from {min} to {max}")),
     }
 }
 

@@ -16,11 +16,11 @@ use super::{
 pub(crate) struct ApplyArguments {
     #[command(flatten)]
     file: FileArgument,
-    /// Print the difference and change nothing
+    /// Print the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Remove pools and providers that the file leaves out although they have machines: these are drained and given
-    /// back, then the pool goes
+    /// Remove pools and providers that are missing from the file even if they have instances; the
+    /// instances are drained and terminated first
     #[arg(long)]
     force: bool,
 }
@@ -28,7 +28,7 @@ pub(crate) struct ApplyArguments {
 impl ApplyArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let path = self.file.path();
-        let (config, further) = navarch_config::load_whole(path).map_err(Failure::wrong_file)?;
+        let (config, extra) = navarch_config::load_whole(path).map_err(Failure::invalid_file)?;
         warn(&config);
         let yaml = fs::read_to_string(path)
             .map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))?;
@@ -37,7 +37,7 @@ impl ApplyArguments {
             dry_run: self.dry_run,
             policy_yaml: config.fleet.policy_yaml,
             force: self.force,
-            files: further.files,
+            files: extra.files,
         };
         let what = format!("apply {}", path.display());
         let answer = invocation.call::<ApplyFleet>(&what, request).await?;
@@ -62,7 +62,7 @@ fn print(
     }
     let count = answer.changes.len();
     message(&match (count, dry_run) {
-        (0, _) => "the fleet is already as the file says".to_owned(),
+        (0, _) => "no changes: the fleet already matches the file".to_owned(),
         (1, true) => "1 change; nothing was changed (--dry-run)".to_owned(),
         (_, true) => format!("{count} changes; nothing was changed (--dry-run)"),
         (1, false) => "1 change applied".to_owned(),
@@ -71,12 +71,12 @@ fn print(
     Ok(())
 }
 
-/// Loads a configuration file; a wrong one points at the lines that are wrong.
+/// Loads a configuration file. The error for an invalid file shows the offending lines.
 pub(crate) fn load(path: &Path) -> Result<navarch_config::Config, Failure> {
-    navarch_config::load(path).map_err(Failure::wrong_file)
+    navarch_config::load(path).map_err(Failure::invalid_file)
 }
 
-/// Tells what loads but is probably not meant.
+/// Prints the configuration's warnings to stderr.
 pub(crate) fn warn(config: &navarch_config::Config) {
     for warning in &config.warnings {
         message(&format!("warning: {warning}"));

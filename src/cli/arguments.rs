@@ -7,7 +7,7 @@ use super::{
     drain::DrainArguments, events::EventsArguments, explain::ExplainArguments, failure::Failure,
     fake_cloud::FakeCloudArguments, get::GetArguments, gpu::GpuCommand, instance::InstanceCommand,
     invocation::Invocation, list::ListArguments, man_pages::ManPagesArguments, node::NodeCommand,
-    node_command::NodeOrderCommand, policy::PolicyCommand, pool::PoolCommand,
+    node_command::CommandSubcommand, policy::PolicyCommand, pool::PoolCommand,
     provider::ProviderCommand, replica::ReplicaCommand, server::ServerArguments,
     settings::GlobalArguments, sim::SimCommand, snapshot::SnapshotCommand, status::StatusArguments,
     tls::TlsCommand, token::TokenCommand, top::TopArguments, uncordon::UncordonArguments,
@@ -24,99 +24,100 @@ pub(crate) struct Arguments {
     pub(crate) command: Command,
 }
 
-/// Everything that `navarch` does.
+/// The top-level subcommands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Run one replica of the control plane
     Server(ServerArguments),
-    /// Run a whole group on this machine, with a fake cloud and its agents
+    /// Run a local group with a fake cloud and its agents
     Dev(DevArguments),
-    /// Run the agent of this machine
+    /// Run the node agent on this machine
     Agent(Box<AgentArguments>),
-    /// Run a cloud to try things on
+    /// Run a fake cloud provider for testing
     FakeCloud(FakeCloudArguments),
     /// List nodes
     List(ListArguments),
-    /// Show a node, or list records of a type: `get nodes`, `get pools`
+    /// Show a node, or list resources of a type: `get nodes`, `get pools`
     Get(GetArguments),
-    /// Let a node take no new work
+    /// Mark nodes as unschedulable
     Cordon(CordonArguments),
-    /// Let a cordoned or unhealthy node take work again
+    /// Mark cordoned or unhealthy nodes as schedulable
     Uncordon(UncordonArguments),
-    /// Move a node's work elsewhere
+    /// Cordon nodes and evict their workloads
     Drain(DrainArguments),
-    /// Look at nodes, take them out of service, remove them from the records
+    /// List, inspect, cordon, drain and delete nodes
     #[command(subcommand)]
     Node(NodeCommand),
     /// Send commands to nodes
     #[command(name = "command", subcommand)]
-    NodeOrder(NodeOrderCommand),
-    /// Look at rented machines
+    NodeCommands(CommandSubcommand),
+    /// List, inspect and terminate instances
     #[command(subcommand)]
     Instance(InstanceCommand),
-    /// Look at GPUs that were given up on, and let them back
+    /// List quarantined GPUs and return them to service
     #[command(subcommand)]
     Gpu(GpuCommand),
-    /// Look at pools and size them
+    /// List, inspect and scale pools
     #[command(subcommand)]
     Pool(PoolCommand),
-    /// Watch pools, their costs and sick nodes
+    /// Watch pools, their costs and unhealthy nodes
     Top(TopArguments),
-    /// Show what machines cost
+    /// Show instance costs
     Cost(CostArguments),
-    /// Look at what stops losses and replacements, and override it
+    /// List and override the breakers that pause node loss detection and replacement
     #[command(subcommand)]
     Breaker(BreakerCommand),
-    /// Ask a provider what it rents out, and whether it would
+    /// Query a provider's instance types and check its configuration
     #[command(subcommand)]
     Provider(ProviderCommand),
-    /// Make the fleet as a configuration file says
+    /// Apply a configuration file to the fleet
     Apply(ApplyArguments),
-    /// Check configuration files
+    /// Validate configuration files and print examples
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Check health policies and try them on events, offline
+    /// Validate health policies and test them against events, offline
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Read the journal: who did what, when and why
+    /// Show the event log
     Events(EventsArguments),
-    /// Read what people and programs did, which is kept for longer than the rest of the journal
+    /// Show the audit log of actions by users and API clients, which is retained longer than other
+    /// events
     Audit(AuditArguments),
-    /// Say why a pool, a node or an instance is as it is
+    /// Explain the current state of a pool, node or instance
     Explain(ExplainArguments),
-    /// Show the group and the fleet on one screen
+    /// Show the status of the group and the fleet
     Status(StatusArguments),
-    /// Look at the replicas and change the group
+    /// List replicas and manage group membership
     #[command(subcommand)]
     Replica(ReplicaCommand),
-    /// Keep the fleet's state in a file, and make a group of one
+    /// Save, inspect and restore snapshots of the fleet state
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
-    /// Put load on a group and measure it
+    /// Run benchmarks
     #[command(subcommand)]
     Bench(BenchCommand),
-    /// Try policies out on simulated fleets
+    /// Run scenarios on simulated fleets
     #[command(subcommand)]
     Sim(SimCommand),
-    /// Say who may call the group, and what they may do
+    /// Manage access tokens
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Make certificates for the replicas
+    /// Generate TLS certificates for the replicas
     #[command(subcommand)]
     Tls(TlsCommand),
-    /// Choose the group that commands go to
+    /// List contexts and select the group to connect to
     #[command(subcommand)]
     Context(ContextCommand),
     /// Print the version
     Version(VersionArguments),
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     Completion(CompletionArguments),
-    /// Write the manual pages, one for each command
+    /// Generate a man page for each command
     ManPages(ManPagesArguments),
 }
 
 impl Command {
-    /// Carries the command out.
+    /// Runs the command.
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         match self {
             Self::Server(arguments) => arguments.run(invocation).await,
@@ -129,7 +130,7 @@ impl Command {
             Self::Uncordon(arguments) => arguments.run(invocation).await,
             Self::Drain(arguments) => arguments.run(invocation).await,
             Self::Node(command) => command.run(invocation).await,
-            Self::NodeOrder(command) => command.run(invocation).await,
+            Self::NodeCommands(command) => command.run(invocation).await,
             Self::Instance(command) => command.run(invocation).await,
             Self::Gpu(command) => command.run(invocation).await,
             Self::Pool(command) => command.run(invocation).await,
@@ -157,12 +158,14 @@ impl Command {
         }
     }
 
-    /// Whether it serves others: then it logs by default, and may use all processors.
+    /// Returns whether the command is a long-running service. Services log by default and use a
+    /// multi-threaded runtime.
     pub(crate) fn serves(&self) -> bool {
         matches!(self, Self::Server(_) | Self::Agent(_) | Self::FakeCloud(_))
     }
 
-    /// Whether it works without a context file, which may then be broken.
+    /// Returns whether the command ignores the context file, and so works even if that file is
+    /// invalid.
     pub(crate) fn offline(&self) -> bool {
         if let Self::Snapshot(command) = self {
             return command.offline();
@@ -188,15 +191,15 @@ impl Command {
     }
 }
 
-/// Shows a node, or carries out the command that a type of records stands for.
+/// Shows a node, or runs the equivalent command if the first argument is a resource type.
 async fn get(arguments: GetArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let Some(line) = arguments.command_line()? else {
         return arguments.run(invocation).await;
     };
     let line = ["navarch"].into_iter().chain(line);
-    let meant =
+    let equivalent =
         Arguments::try_parse_from(line).map_err(|error| Failure::usage(error.to_string()))?;
-    Box::pin(meant.command.run(invocation)).await
+    Box::pin(equivalent.command.run(invocation)).await
 }
 
 #[cfg(test)]
@@ -209,14 +212,13 @@ mod tests {
         Arguments::try_parse_from(line.split_whitespace())
     }
 
-    /// Without it a conflict between flags would only show when a person uses them.
     #[test]
-    fn the_definition_is_sound() {
+    fn clap_definition_is_consistent() {
         Arguments::command().debug_assert();
     }
 
-    /// The contract's command lines, and ours.
-    const TAKEN: &[&str] = &[
+    /// Command lines that must parse, including all of those in the CLI contract.
+    const VALID_LINES: &[&str] = &[
         "navarch server --config FILE --data-dir DIR --bootstrap",
         "navarch dev",
         "navarch dev --config FILE --replicas 3 --port 50051 --data-dir DIR --exit-after 10s --restart-after 0",
@@ -279,8 +281,8 @@ mod tests {
         "navarch snapshot resume --yes",
         "navarch snapshot end-adoption --yes --force",
         "navarch gpu list -o wide",
-        "navarch gpu forgive GPU-1 --reason mended",
-        "navarch gpu release GPU-1 --reason mended",
+        "navarch gpu forgive GPU-1 --reason repaired",
+        "navarch gpu release GPU-1 --reason repaired",
         "navarch apply -f FILE --force --dry-run",
         "navarch bench writes --clients 64 --duration 10s -o json",
         "navarch bench heartbeats --nodes 130000 --interval 10s --duration 60s",
@@ -302,19 +304,17 @@ mod tests {
         "navarch man-pages DIR",
     ];
 
-    /// Without it a command line of the contract could stop working.
     #[test]
-    fn the_contracts_command_lines_are_taken() {
-        for line in TAKEN {
+    fn valid_command_lines_parse() {
+        for line in VALID_LINES {
             if let Err(error) = parse(line) {
                 panic!("{line}\n{error}");
             }
         }
     }
 
-    /// Without it a mistake would be carried out as something else.
     #[test]
-    fn wrong_command_lines_are_usage_errors_with_code_2() {
+    fn invalid_command_lines_are_usage_errors_with_exit_code_2() {
         let table = [
             ("navarch", ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand),
             ("navarch lst", ErrorKind::InvalidSubcommand),

@@ -14,27 +14,28 @@ use super::{
 /// `navarch breaker ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BreakerCommand {
-    /// List the breakers of the fleet, of pools and of zones: an open one stops losses and replacements
+    /// List the fleet, pool and zone breakers; an open breaker pauses node loss detection and
+    /// replacement
     List,
-    /// Decide in a breaker's place for a while: losses and replacements go on, or stop with --open
+    /// Temporarily force a breaker closed, or open with --open
     Override(OverrideArguments),
-    /// Let a breaker decide again before its override ends
+    /// Cancel an override and return the breaker to automatic operation
     Reset {
         #[command(flatten)]
-        whose: Whose,
-        /// Why, for the journal
+        target: BreakerTarget,
+        /// Reason to record in the event log
         #[arg(long)]
         reason: String,
     },
 }
 
-/// Whose breaker.
+/// Identifies a breaker by scope and name.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct Whose {
-    /// What it stands between
+pub(crate) struct BreakerTarget {
+    /// Scope of the breaker
     #[arg(value_parser = ["fleet", "pool", "zone"])]
     scope: String,
-    /// The pool, or the zone as PROVIDER/REGION/ZONE; none for the fleet
+    /// Pool name, or zone as PROVIDER/REGION/ZONE; omit for the fleet
     #[arg(required_if_eq_any = [("scope", "zone")], default_value_if("scope", "fleet", ""))]
     name: Option<String>,
 }
@@ -43,21 +44,21 @@ pub(crate) struct Whose {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct OverrideArguments {
     #[command(flatten)]
-    whose: Whose,
-    /// For how long, at most a week
+    target: BreakerTarget,
+    /// Duration of the override, at most one week
     #[arg(long = "for", value_parser = duration::parse_positive, value_name = "DURATION")]
     duration: Duration,
-    /// Stop losses and replacements instead
+    /// Force the breaker open, which pauses node loss detection and replacement
     #[arg(long)]
     open: bool,
-    /// Why, for the journal
+    /// Reason to record in the event log
     #[arg(long)]
     reason: String,
 }
 
-impl Whose {
-    /// `pool training`, `the fleet`.
-    fn words(&self) -> String {
+impl BreakerTarget {
+    /// Describes the target for messages, such as `pool training` or `the fleet`.
+    fn describe(&self) -> String {
         match self.name() {
             name if name.is_empty() => format!("the {}", self.scope),
             name => format!("{} {name}", self.scope),
@@ -78,43 +79,44 @@ impl BreakerCommand {
                 invocation.printer.list(&answer.breakers, "no breakers")
             }
             Self::Override(arguments) => force(arguments, invocation).await,
-            Self::Reset { whose, reason } => {
-                let what = format!("reset the breaker of {}", whose.words());
-                let (scope, name) = (whose.scope.clone(), whose.name());
+            Self::Reset { target, reason } => {
+                let what = format!("reset the breaker of {}", target.describe());
+                let (scope, name) = (target.scope.clone(), target.name());
                 let request = api::ResetBreakerRequest { scope, name, reason };
                 let answer = invocation.call::<ResetBreaker>(&what, request).await?;
-                let breaker = present(answer.breaker, &what)?;
+                let breaker = require_breaker(answer.breaker, &what)?;
                 let state = if breaker.open { "open" } else { "closed" };
-                let text = format!("the breaker of {} is automatic again: {state}", whose.words());
-                tell(&text, &breaker, invocation)
+                let text =
+                    format!("the breaker of {} is automatic again: {state}", target.describe());
+                print_result(&text, &breaker, invocation)
             }
         }
     }
 }
 
 async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Result<(), Failure> {
-    let OverrideArguments { whose, duration, open, reason } = arguments;
-    let what = format!("override the breaker of {}", whose.words());
+    let OverrideArguments { target, duration, open, reason } = arguments;
+    let what = format!("override the breaker of {}", target.describe());
     let request = api::OverrideBreakerRequest {
-        scope: whose.scope.clone(),
-        name: whose.name(),
+        scope: target.scope.clone(),
+        name: target.name(),
         open,
         duration_ms: duration::millis(duration),
         reason,
     };
     let answer = invocation.call::<OverrideBreaker>(&what, request).await?;
-    let breaker = present(answer.breaker, &what)?;
+    let breaker = require_breaker(answer.breaker, &what)?;
     let until = breaker.override_until.map(|at| at.to_string()).unwrap_or_default();
-    let effect = if open { "stop" } else { "go on; silence counts from now on" };
+    let effect = if open { "stop" } else { "resume; heartbeat timeouts restart now" };
     let text = format!(
-        "the breaker of {} is forced {} until {until}: losses and replacements {effect}",
-        whose.words(),
+        "the breaker of {} is forced {} until {until}: loss detection and replacements {effect}",
+        target.describe(),
         breaker.r#override
     );
-    tell(&text, &breaker, invocation)
+    print_result(&text, &breaker, invocation)
 }
 
-fn tell(
+fn print_result(
     text: &str,
     breaker: &api::BreakerInfo,
     invocation: &mut Invocation,
@@ -123,6 +125,10 @@ fn tell(
     invocation.printer.result(text, &breaker.name(), &value)
 }
 
-fn present(breaker: Option<api::BreakerInfo>, what: &str) -> Result<api::BreakerInfo, Failure> {
-    breaker.ok_or_else(|| Failure::refused(format!("cannot {what}: the answer holds no breaker")))
+fn require_breaker(
+    breaker: Option<api::BreakerInfo>,
+    what: &str,
+) -> Result<api::BreakerInfo, Failure> {
+    breaker
+        .ok_or_else(|| Failure::refused(format!("cannot {what}: the response contains no breaker")))
 }

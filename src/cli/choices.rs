@@ -6,15 +6,15 @@ use navarch_proto::api;
 /// A status to filter nodes by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NodeStatusChoice {
-    /// Takes work.
+    /// Schedulable.
     Active,
-    /// Takes no new work.
+    /// Unschedulable; running workloads continue.
     Cordoned,
-    /// Being emptied.
+    /// Workloads are being evicted.
     Draining,
     /// Unhealthy or lost.
     Unhealthy,
-    /// Gone.
+    /// The node's instance was terminated.
     Terminated,
 }
 
@@ -33,17 +33,17 @@ impl From<NodeStatusChoice> for api::NodeStatus {
 /// A state to filter instances by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum InstanceStateChoice {
-    /// Ordered from the provider.
+    /// Launch requested from the provider.
     Provisioning,
-    /// Bought; its agent has not registered yet.
+    /// Launched, but the agent has not registered yet.
     PendingRegistration,
-    /// Its node is registered.
+    /// The instance's node is registered.
     Running,
-    /// Being given back.
+    /// Termination is in progress.
     Terminating,
-    /// Given back.
+    /// Terminated at the provider.
     Terminated,
-    /// The order or the machine failed.
+    /// The launch request or the instance failed.
     Failed,
 }
 
@@ -60,18 +60,18 @@ impl From<InstanceStateChoice> for api::InstanceState {
     }
 }
 
-/// What a node can be ordered to do.
+/// A type of node command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CommandTypeChoice {
-    /// Take no new work (done by the control plane).
+    /// Mark the node unschedulable (run by the control plane).
     Cordon,
-    /// Take work again (done by the control plane).
+    /// Mark the node schedulable (run by the control plane).
     Uncordon,
-    /// Finish what runs and take no new work (done by the control plane).
+    /// Cordon the node and let its workloads finish (run by the control plane).
     Drain,
-    /// Examine the machine (done by the agent).
+    /// Run a diagnostic on the machine (run by the agent).
     RunDiagnostic,
-    /// Shut the machine down (done by the agent).
+    /// Shut the machine down (run by the agent).
     Terminate,
 }
 
@@ -87,20 +87,20 @@ impl From<CommandTypeChoice> for api::NodeCommandType {
     }
 }
 
-/// Reads `name=value`.
+/// Parses `name=value`.
 pub(crate) fn parse_pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(format!("`{text}` is no pair: write name=value")),
+        _ => Err(format!("`{text}` is not in the form name=value")),
     }
 }
 
-/// Pairs as a map; of two with one name the later counts.
+/// Collects name-value pairs into a map. The last value of a repeated name wins.
 pub(crate) fn pairs(pairs: &[(String, String)]) -> BTreeMap<String, String> {
     pairs.iter().cloned().collect()
 }
 
-/// `NODE_STATUS_ACTIVE` without its prefix, as tables show it: `active`.
+/// Shortens a proto enum name for tables: `NODE_STATUS_ACTIVE` becomes `active`.
 pub(crate) fn short(full_name: &str, prefix: &str) -> String {
     let rest = full_name.strip_prefix(prefix).unwrap_or(full_name);
     rest.trim_start_matches('_').to_lowercase().replace('_', "-")
@@ -110,18 +110,16 @@ pub(crate) fn short(full_name: &str, prefix: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a label with `=` in its value could not be given, or a typing error would be swallowed.
     #[test]
-    fn pairs_split_at_the_first_sign() {
+    fn pair_is_split_at_first_equals_sign() {
         assert_eq!(parse_pair("k=v=w"), Ok(("k".to_owned(), "v=w".to_owned())));
         assert_eq!(parse_pair("k="), Ok(("k".to_owned(), String::new())));
         assert!(parse_pair("k").unwrap_err().contains("`k`"));
         assert!(parse_pair("=v").is_err());
     }
 
-    /// Without it a filter would ask for another state than it says.
     #[test]
-    fn choices_are_spelled_as_tables_show_them() {
+    fn flag_values_match_enum_names_shown_in_tables() {
         for choice in NodeStatusChoice::value_variants() {
             let status = api::NodeStatus::from(*choice);
             let value = choice.to_possible_value().unwrap();

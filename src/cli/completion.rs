@@ -6,7 +6,7 @@ use super::{arguments::Arguments, failure::Failure, invocation::Invocation};
 /// `navarch completion SHELL`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CompletionArguments {
-    /// The shell to complete for
+    /// Shell to generate the script for
     shell: Shell,
 }
 

@@ -10,29 +10,29 @@ use super::{
     file_argument::FileArgument,
     invocation::Invocation,
     output::message,
-    pool_check::{held_pools, other_gpus, unsold_types},
+    pool_check::{gpu_model_mismatches, held_pools, unavailable_types},
 };
 
 /// `navarch config ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Check a configuration file alone
+    /// Validate a configuration file without contacting the group
     Validate {
         #[command(flatten)]
         file: FileArgument,
-        /// Ask the providers, too, whether they sell the instance types
+        /// Also check that the providers offer the configured instance types
         #[arg(long)]
         online: bool,
     },
-    /// Print a configuration file to start from
+    /// Print an example configuration file
     Example {
-        /// Which one
+        /// Example to print
         #[arg(value_enum, default_value_t)]
         name: Example,
     },
 }
 
-/// The files of `deploy/examples`.
+/// The example files in `deploy/examples`.
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 pub(crate) enum Example {
     /// Two pools on a fake cloud, for `navarch dev --config`
@@ -62,25 +62,26 @@ impl ConfigCommand {
         };
         let config = apply::load(file.path())?;
         apply::warn(&config);
-        let mut found = missing_files(&config.replica);
-        found.extend(held_pools(&config, invocation));
-        found.extend(other_gpus(&config));
+        let mut extra_warnings = missing_files(&config.replica);
+        extra_warnings.extend(held_pools(&config, invocation));
+        extra_warnings.extend(gpu_model_mismatches(&config));
         if online {
-            found.extend(unsold_types(&config, invocation).await);
+            extra_warnings.extend(unavailable_types(&config, invocation).await);
         }
-        for warning in &found {
+        for warning in &extra_warnings {
             message(&format!("warning: {warning}"));
         }
         let (pools, providers) = (config.fleet.pools.len(), config.fleet.providers.len());
         let name = file.path().display().to_string();
         let text = format!("{name} is valid: {pools} pools, {providers} providers");
-        let warnings = [config.warnings, found].concat();
+        let warnings = [config.warnings, extra_warnings].concat();
         let value = json!({ "file": name, "valid": true, "pools": pools, "providers": providers, "warnings": warnings });
         invocation.printer.result(&text, &name, &value)
     }
 }
 
-/// Certificates that the replica would not find. They may lie on its own machine only.
+/// Returns a warning for each missing TLS file. These are not errors, because the files may exist
+/// only on the replica's host.
 fn missing_files(replica: &ReplicaConfig) -> Vec<String> {
     let mut named: Vec<(&str, &Path)> = Vec::new();
     if let Some(tls) = &replica.tls {

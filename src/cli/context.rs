@@ -4,7 +4,7 @@ use clap::Subcommand;
 use serde_json::json;
 
 use super::{
-    context_file::{ContextFile, own_path},
+    context_file::{ContextFile, default_path},
     failure::Failure,
     invocation::Invocation,
     output::{Cell, Column, Format, render},
@@ -15,19 +15,19 @@ const KEY: &str = "current_context";
 /// `navarch context ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ContextCommand {
-    /// List the groups that the context file names
+    /// List the contexts in the context file
     List,
-    /// Call this group from now on
+    /// Set the current context
     Use {
-        /// The context
+        /// Name of the context
         name: String,
     },
 }
 
 impl ContextCommand {
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let path = own_path().ok_or_else(|| {
-            Failure::usage("there is no home directory for a context file; set XDG_CONFIG_HOME")
+        let path = default_path().ok_or_else(|| {
+            Failure::usage("cannot locate the context file: no home directory; set XDG_CONFIG_HOME")
         })?;
         let file = ContextFile::read(&path)?;
         match self {
@@ -35,7 +35,7 @@ impl ContextCommand {
             Self::Use { name } => {
                 file.select(Some(&name))?;
                 write_current(&path, &name)?;
-                let text = format!("commands go to the context {name} now");
+                let text = format!("switched to context {name}");
                 invocation.printer.result(&text, &name, &json!({ KEY: name }))
             }
         }
@@ -54,7 +54,7 @@ fn list(file: &ContextFile, path: &Path, invocation: &mut Invocation) -> Result<
             printer.value(&file.contexts.iter().map(value).collect::<Vec<_>>())
         }
         Format::Table | Format::Wide if file.contexts.is_empty() => {
-            super::output::message(&format!("{} names no contexts", path.display()));
+            super::output::message(&format!("no contexts found in {}", path.display()));
             Ok(())
         }
         Format::Table | Format::Wide => {
@@ -70,11 +70,11 @@ fn list(file: &ContextFile, path: &Path, invocation: &mut Invocation) -> Result<
     }
 }
 
-/// Changes the one line, so that the person's comments and order stay.
+/// Rewrites only the `current_context` line, which preserves the file's comments and key order.
 fn write_current(path: &Path, name: &str) -> Result<(), Failure> {
-    let failed = |error| Failure::refused(format!("cannot change {}: {error}", path.display()));
+    let failed = |error| Failure::refused(format!("cannot update {}: {error}", path.display()));
     let text = with_current(&fs::read_to_string(path).map_err(failed)?, name);
-    // Whole or not at all: the file may hold what nobody remembers.
+    // The file is replaced atomically so that a failed write cannot destroy the user's settings.
     let new = path.with_extension("yaml.new");
     fs::write(&new, text).and_then(|()| fs::rename(&new, path)).map_err(failed)
 }
@@ -105,9 +105,8 @@ fn with_current(text: &str, name: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Without it `context use` would lose a person's comments, or write a key twice, which the reader refuses.
     #[test]
-    fn the_current_context_is_one_line_of_the_file() {
+    fn setting_current_context_replaces_or_appends_one_line() {
         let text = "# mine\ncurrent_context: a # home\ncontexts: {a: {server: a:1}, b-2: {}}";
         let changed = with_current(text, "b-2");
         assert!(changed.starts_with("# mine\ncurrent_context: \"b-2\"\ncontexts:"), "{changed}");

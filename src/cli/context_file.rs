@@ -8,33 +8,33 @@ use serde::Deserialize;
 
 use super::{failure::Failure, output::Format};
 
-/// The file that spares a person typing flags: `$XDG_CONFIG_HOME/navarch/context.yaml`, else
-/// `~/.config/navarch/context.yaml`. Flags and the environment win over it.
+/// Default values for the global flags, read from `$XDG_CONFIG_HOME/navarch/context.yaml` or else
+/// `~/.config/navarch/context.yaml`. Flags and environment variables take precedence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ContextFile {
-    /// Replicas as `host:port`, comma-separated.
+    /// Comma-separated replica addresses, each as `host:port`.
     pub(crate) server: Option<String>,
-    /// Names the environment variable that holds the token.
+    /// Name of the environment variable that contains the token.
     pub(crate) token_env: Option<String>,
-    /// PEM file of the authorities that sign the replicas' certificates.
+    /// PEM file with the CAs that sign the replicas' certificates.
     pub(crate) ca_file: Option<PathBuf>,
-    /// Accept any certificate.
+    /// Whether to skip TLS certificate verification.
     pub(crate) insecure: Option<bool>,
-    /// How data is written.
+    /// Output format.
     pub(crate) output: Option<Format>,
-    /// Limit of a call, Go-style.
+    /// Request timeout, as a Go-style duration.
     pub(crate) timeout: Option<String>,
-    /// Which of `contexts` counts.
+    /// Name of the active entry in `contexts`.
     pub(crate) current_context: Option<String>,
-    /// Groups by name. The keys above hold for each, unless it has its own.
+    /// Named contexts. Each inherits the top-level keys that it does not set.
     pub(crate) contexts: BTreeMap<String, ContextFile>,
 }
 
 impl ContextFile {
-    /// Reads the file; a missing one is an empty one.
+    /// Loads the user's context file. A missing file is treated as empty.
     pub(crate) fn load() -> Result<Self, Failure> {
-        own_path().map_or_else(|| Ok(Self::default()), |path| Self::read(&path))
+        default_path().map_or_else(|| Ok(Self::default()), |path| Self::read(&path))
     }
 
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
@@ -47,7 +47,7 @@ impl ContextFile {
             }
         };
         Self::parse(&text).map_err(|reason| {
-            Failure::usage(format!("the context file {} is wrong: {reason}", path.display()))
+            Failure::usage(format!("the context file {} is invalid: {reason}", path.display()))
                 .help("docs/configuration.md lists its keys under \"Clients\"")
         })
     }
@@ -62,42 +62,44 @@ impl ContextFile {
             .iter()
             .find(|(_, context)| !context.contexts.is_empty() || context.current_context.is_some());
         match nested {
-            Some((name, _)) => Err(format!("the context {name} has contexts of its own")),
+            Some((name, _)) => Err(format!("context {name} must not contain nested contexts")),
             None => Ok(file),
         }
     }
 
-    /// What counts in the context `name`, or in the current one. Without either the keys outside of `contexts` count.
+    /// Returns the effective settings of the context `name`, or of the current context. If neither
+    /// is set, returns the top-level settings.
     pub(crate) fn select(mut self, name: Option<&str>) -> Result<Self, Failure> {
         let Some(name) = name.map(str::to_owned).or_else(|| self.current_context.take()) else {
             return Ok(self);
         };
-        let Some(own) = self.contexts.remove(&name) else {
+        let Some(context) = self.contexts.remove(&name) else {
             let names: Vec<_> = self.contexts.keys().map(String::as_str).collect();
             let failure = Failure::usage(format!("the context file has no context {name}"));
             return Err(failure.help(match names.is_empty() {
-                true => "it has none: write one under `contexts`".to_owned(),
-                false => format!("it has {}", names.join(", ")),
+                true => "no contexts are defined; add one under `contexts`".to_owned(),
+                false => format!("available contexts: {}", names.join(", ")),
             }));
         };
         Ok(Self {
-            server: own.server.or(self.server),
-            token_env: own.token_env.or(self.token_env),
-            ca_file: own.ca_file.or(self.ca_file),
-            insecure: own.insecure.or(self.insecure),
-            output: own.output.or(self.output),
-            timeout: own.timeout.or(self.timeout),
+            server: context.server.or(self.server),
+            token_env: context.token_env.or(self.token_env),
+            ca_file: context.ca_file.or(self.ca_file),
+            insecure: context.insecure.or(self.insecure),
+            output: context.output.or(self.output),
+            timeout: context.timeout.or(self.timeout),
             ..Self::default()
         })
     }
 }
 
-/// Where this person's file is.
-pub(crate) fn own_path() -> Option<PathBuf> {
+/// Returns the path of the current user's context file.
+pub(crate) fn default_path() -> Option<PathBuf> {
     path(env::var_os("XDG_CONFIG_HOME").map(PathBuf::from), env::home_dir())
 }
 
-/// An empty `XDG_CONFIG_HOME` counts as none, as its specification says.
+/// Builds the context file path. An empty `XDG_CONFIG_HOME` is treated as unset, as the XDG
+/// specification requires.
 fn path(config_home: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> {
     config_home
         .filter(|path| path.is_absolute())
@@ -109,9 +111,8 @@ fn path(config_home: Option<PathBuf>, home: Option<PathBuf>) -> Option<PathBuf> 
 mod tests {
     use super::*;
 
-    /// Without it a mistyped key would be ignored and the default server called instead.
     #[test]
-    fn known_keys_are_read_and_others_refused() {
+    fn context_file_parses_known_keys_and_rejects_unknown_keys() {
         let text = "server: a:1,b:2\ntoken_env: TOKEN\noutput: json\ntimeout: 5s\n";
         let file = ContextFile::parse(text).unwrap();
         assert_eq!(file.server.as_deref(), Some("a:1,b:2"));
@@ -121,9 +122,8 @@ mod tests {
         assert!(ContextFile::parse("servers: a:1").unwrap_err().contains("servers"));
     }
 
-    /// Without it the file would be looked for where nobody puts it.
     #[test]
-    fn the_directory_follows_the_environment() {
+    fn context_file_path_prefers_xdg_config_home_over_home() {
         let home = || Some(PathBuf::from("/home/op"));
         let expected = Path::new("/home/op/.config/navarch/context.yaml");
         assert_eq!(path(None, home()).unwrap(), expected);
@@ -133,9 +133,8 @@ mod tests {
         assert_eq!(path(None, None), None);
     }
 
-    /// Without it a command could go to another group than the context names, or with another group's token.
     #[test]
-    fn a_context_has_its_own_keys_and_the_common_ones() {
+    fn selected_context_inherits_top_level_keys() {
         let text = "timeout: 5s\ncurrent_context: a\ncontexts:\n  a: {server: a:1}\n  b: {server: b:1, timeout: 9s}\n";
         let file = ContextFile::parse(text).unwrap();
         let select = |name| file.clone().select(name).map(|one| (one.server, one.timeout));

@@ -4,7 +4,7 @@ use super::{
     choices::CommandTypeChoice,
     failure::Failure,
     invocation::Invocation,
-    issue::{Order, run_all},
+    issue::{CommandRequest, run_all},
     node_selection::NodeSelection,
 };
 
@@ -13,7 +13,7 @@ use super::{
 pub(crate) struct CordonArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// Why; kept with the node and in the journal
+    /// Reason to record on the node and in the event log
     #[arg(long)]
     reason: Option<String>,
 }
@@ -21,10 +21,10 @@ pub(crate) struct CordonArguments {
 impl CordonArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let nodes = self.nodes.resolve(invocation, |_| true).await?;
-        let orders = nodes.into_iter().map(|node| {
+        let requests = nodes.into_iter().map(|node| {
             let done = format!("node {node} is cordoned");
-            (Order::new(&node, CommandTypeChoice::Cordon, self.reason.clone()), done)
+            (CommandRequest::new(&node, CommandTypeChoice::Cordon, self.reason.clone()), done)
         });
-        run_all(orders.collect(), invocation).await
+        run_all(requests.collect(), invocation).await
     }
 }

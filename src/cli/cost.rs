@@ -11,7 +11,7 @@ use super::{
     output::{Format, message, message_value},
 };
 
-/// What costs are added up by.
+/// The dimension that costs are grouped by.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum By {
     Pool,
@@ -23,15 +23,16 @@ enum By {
 /// `navarch cost`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CostArguments {
-    /// What to add up by
+    /// Dimension to group costs by
     #[arg(long, value_enum, default_value = "pool")]
     by: By,
-    /// From when on, like `30d` or `2026-12-01`; whole days of UTC, 13 months at most [default: the first of this month]
+    /// Start of the period, such as `30d` or `2026-12-01`; uses whole UTC days, up to 13 months
+    /// [default: the first day of this month]
     #[arg(long, value_name = "TIME")]
     since: Option<Since>,
 }
 
-/// The first day that counts.
+/// The start of the cost reporting period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Since {
     Ago(Duration),
@@ -48,8 +49,9 @@ impl FromStr for Since {
         }
         let midnight = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>().ok();
         let ms = midnight.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-        ms.map(Self::Date)
-            .ok_or_else(|| format!("`{text}` is no span like 30d and no date like 2026-12-01"))
+        ms.map(Self::Date).ok_or_else(|| {
+            format!("`{text}` is not a duration such as 30d or a date such as 2026-12-01")
+        })
     }
 }
 
@@ -67,7 +69,7 @@ impl CostArguments {
         };
         let from = from_ms.map(from_unix_ms);
         let request = api::GetCostsRequest { by: by.into(), from, to: None };
-        let answer = invocation.call::<GetCosts>("ask what machines cost", request).await?;
+        let answer = invocation.call::<GetCosts>("get costs", request).await?;
         let Some(total) = answer.total.clone() else { return Ok(()) };
         match invocation.printer.format() {
             Format::Json | Format::Yaml => {
@@ -75,12 +77,12 @@ impl CostArguments {
                 return invocation.printer.value(&value);
             }
             Format::Name => {
-                return invocation.printer.list(&answer.costs, "no machine has cost anything");
+                return invocation.printer.list(&answer.costs, "no costs recorded");
             }
             Format::Table | Format::Wide => {}
         }
         let rows: Vec<_> = answer.costs.into_iter().chain([total.clone()]).collect();
-        invocation.printer.list(&rows, "no machine has cost anything")?;
+        invocation.printer.list(&rows, "no costs recorded")?;
         for (pool, info) in &answer.spares {
             invocation
                 .printer
@@ -88,7 +90,7 @@ impl CostArguments {
         }
         if total.machines_without_price > 0 {
             message(&format!(
-                "{} machines have no price; set `prices` of their provider",
+                "{} machines have no price; set `prices` in their provider's configuration",
                 total.machines_without_price
             ));
         }
@@ -100,9 +102,8 @@ impl CostArguments {
 mod tests {
     use super::*;
 
-    /// Without it a date would be refused, or be taken for another day.
     #[test]
-    fn since_takes_spans_and_dates() {
+    fn since_flag_parses_durations_and_dates() {
         assert_eq!("30d".parse(), Ok(Since::Ago(Duration::from_hours(720))));
         assert_eq!("1970-01-02".parse(), Ok(Since::Date(86_400_000)));
         assert!("soon".parse::<Since>().unwrap_err().contains("`soon`"));

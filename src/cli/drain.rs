@@ -12,15 +12,15 @@ use super::{
     failure::{Failure, FailureKind},
     get,
     invocation::Invocation,
-    issue::{Order, run_all, send_all},
+    issue::{CommandRequest, run_all, send_all},
     node_selection::NodeSelection,
     output::{ResultLine, message},
 };
 
-/// How often the journal is looked at while waiting.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Interval between event log polls for `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Events read at a time.
+/// Maximum number of events per request.
 const PAGE: u32 = 1_000;
 
 /// `navarch drain ID...`
@@ -28,13 +28,14 @@ const PAGE: u32 = 1_000;
 pub(crate) struct DrainArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// Wait until the node is drained; --timeout limits the wait where it is given
+    /// Wait until the node is drained; an explicit --timeout limits the wait
     #[arg(long)]
     wait: bool,
-    /// When the drain ends even if work is left; 0s: never [default: 1h]
+    /// Time after which the drain completes even if workloads remain; 0s means no deadline
+    /// [default: 1h]
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     deadline: Option<Duration>,
-    /// Why; kept with the node and in the journal
+    /// Reason to record on the node and in the event log
     #[arg(long)]
     reason: Option<String>,
 }
@@ -43,14 +44,14 @@ impl DrainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let nodes = self.nodes.resolve(invocation, |_| true).await?;
         let with_text = |node: &String| {
-            let order = order(node, self.deadline, self.reason.clone());
-            (order, format!("node {node} is draining"))
+            let request = drain_request(node, self.deadline, self.reason.clone());
+            (request, format!("node {node} is draining"))
         };
-        let orders = nodes.iter().map(with_text).collect();
+        let requests = nodes.iter().map(with_text).collect();
         if !self.wait {
-            return run_all(orders, invocation).await;
+            return run_all(requests, invocation).await;
         }
-        let (accepted, mut failures) = send_all(orders, invocation).await?;
+        let (accepted, mut failures) = send_all(requests, invocation).await?;
         let mut done = Vec::new();
         for line in accepted {
             match await_drained(&line.name, invocation).await {
@@ -63,48 +64,53 @@ impl DrainArguments {
     }
 }
 
-/// The order to drain a node.
-pub(crate) fn order(node: &str, deadline: Option<Duration>, reason: Option<String>) -> Order {
-    let mut order = Order::new(node, CommandTypeChoice::Drain, reason);
+/// Builds the command that drains `node`.
+pub(crate) fn drain_request(
+    node: &str,
+    deadline: Option<Duration>,
+    reason: Option<String>,
+) -> CommandRequest {
+    let mut request = CommandRequest::new(node, CommandTypeChoice::Drain, reason);
     if let Some(deadline) = deadline {
         let deadline = format_millis(duration::millis(deadline));
-        order.parameters.insert("deadline".to_owned(), deadline);
+        request.parameters.insert("deadline".to_owned(), deadline);
     }
-    order
+    request
 }
 
-/// Waits until a node that drains has no work any more, and says so.
+/// Waits for the node's drain to finish and returns the line to print.
 pub(crate) async fn await_drained(node: &str, invocation: &Invocation) -> Result<String, Failure> {
     message(&format!("node {node} is draining; waiting until it is drained"));
-    let ended = Watch::new(node, invocation)?.until_ended(invocation).await?;
+    let ended = DrainWatch::new(node, invocation)?.until_finished(invocation).await?;
     match ended {
-        Stage::Drained | Stage::Gone => Ok(format!("node {node} is {}", ended.name())),
-        Stage::Refused | Stage::TakenBack | Stage::Draining => {
+        DrainStage::Drained | DrainStage::Gone => Ok(format!("node {node} is {}", ended.name())),
+        DrainStage::Refused | DrainStage::Canceled | DrainStage::Draining => {
             let message = format!("node {node} was not drained: the drain was {}", ended.name());
-            let help = format!("`navarch events --subject node/{node}` shows who did what");
+            let help = format!("run `navarch events --subject node/{node}` for details");
             Err(Failure::refused(message).help(help))
         }
     }
 }
 
-/// How far a drain has come, as the journal tells.
+/// The progress of a drain, derived from the event log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum DrainStage {
     Draining,
     Drained,
     Refused,
-    TakenBack,
+    Canceled,
     Gone,
 }
 
-impl Stage {
-    /// The stage that an event of the node's leads to, if it says anything about a drain.
+impl DrainStage {
+    /// Returns the stage that a node event implies, or `None` if the event is unrelated to
+    /// draining.
     fn after(kind: &str) -> Option<Self> {
         match kind {
             "node-draining" => Some(Self::Draining),
             "node-drained" => Some(Self::Drained),
             "node-drain-refused" => Some(Self::Refused),
-            "node-uncordoned" | "node-cordoned" => Some(Self::TakenBack),
+            "node-uncordoned" | "node-cordoned" => Some(Self::Canceled),
             "node-terminated" | "node-forgotten" => Some(Self::Gone),
             _ => None,
         }
@@ -112,61 +118,61 @@ impl Stage {
 
     fn name(self) -> &'static str {
         match self {
-            Self::Draining => "still under way",
+            Self::Draining => "still in progress",
             Self::Drained => "drained",
             Self::Refused => "refused by the workload system",
-            Self::TakenBack => "taken back",
+            Self::Canceled => "canceled",
             Self::Gone => "terminated",
         }
     }
 }
 
-/// Follows one node's drain through the journal.
-struct Watch {
+/// Tracks one node's drain by polling the event log.
+struct DrainWatch {
     client: Client,
     node: String,
     since: u64,
-    stage: Stage,
+    stage: DrainStage,
     started: Instant,
 }
 
-impl Watch {
+impl DrainWatch {
     fn new(node: &str, invocation: &Invocation) -> Result<Self, Failure> {
         Ok(Self {
             client: invocation.client()?,
             node: node.to_owned(),
             since: 0,
-            stage: Stage::Draining,
+            stage: DrainStage::Draining,
             started: invocation.clock.now(),
         })
     }
 
-    async fn until_ended(mut self, invocation: &Invocation) -> Result<Stage, Failure> {
+    async fn until_finished(mut self, invocation: &Invocation) -> Result<DrainStage, Failure> {
         loop {
-            self.read_on(invocation).await?;
-            if self.stage != Stage::Draining {
+            self.poll(invocation).await?;
+            if self.stage != DrainStage::Draining {
                 return Ok(self.stage);
             }
-            // The journal forgets; the node itself does not.
+            // Old events are pruned, so the node's status is checked as well.
             let node = get::fetch(invocation, &self.node).await?;
             if node.status() == api::NodeStatus::Terminated {
-                return Ok(Stage::Gone);
+                return Ok(DrainStage::Gone);
             }
             let waited = invocation.clock.now().since(self.started);
             if invocation.settings.timeout_given && waited >= invocation.settings.timeout {
                 let message = format!(
-                    "node {} is not drained after {waited:.1?}; the drain goes on",
+                    "node {} is not drained after {waited:.1?}; the drain continues",
                     self.node
                 );
-                let help = format!("`navarch drain {} --wait` waits again", self.node);
+                let help = format!("run `navarch drain {} --wait` to keep waiting", self.node);
                 return Err(Failure::new(FailureKind::TimedOut, message).help(help));
             }
-            invocation.clock.sleep(LOOK_EVERY).await;
+            invocation.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Reads what the journal has on the node since the last look.
-    async fn read_on(&mut self, invocation: &Invocation) -> Result<(), Failure> {
+    /// Reads the node's new events and updates the drain stage.
+    async fn poll(&mut self, invocation: &Invocation) -> Result<(), Failure> {
         loop {
             let request = api::ListEventsRequest {
                 since: self.since,
@@ -174,13 +180,15 @@ impl Watch {
                 limit: PAGE,
                 ..api::ListEventsRequest::default()
             };
-            let answer =
-                invocation.call_on::<ListEvents>(&self.client, "read the journal", request).await?;
+            let answer = invocation
+                .call_on::<ListEvents>(&self.client, "read the event log", request)
+                .await?;
             let Some(last) = answer.events.last() else {
                 return Ok(());
             };
             self.since = last.index;
-            let mut stages = answer.events.iter().filter_map(|event| Stage::after(&event.kind));
+            let mut stages =
+                answer.events.iter().filter_map(|event| DrainStage::after(&event.kind));
             self.stage = stages.next_back().unwrap_or(self.stage);
         }
     }
@@ -190,16 +198,19 @@ impl Watch {
 mod tests {
     use super::*;
 
-    /// Without it `--wait` could hang on a finished drain, or call a refused one done.
     #[test]
-    fn the_journal_tells_how_a_drain_ended() {
-        let stage = |kinds: &[&str]| kinds.iter().filter_map(|kind| Stage::after(kind)).next_back();
+    fn drain_stage_follows_latest_drain_event() {
+        let stage =
+            |kinds: &[&str]| kinds.iter().filter_map(|kind| DrainStage::after(kind)).next_back();
         assert_eq!(stage(&["node-registered"]), None);
         assert_eq!(
             stage(&["node-drained", "node-uncordoned", "node-draining", "node-drain-accepted"]),
-            Some(Stage::Draining)
+            Some(DrainStage::Draining)
         );
-        assert_eq!(stage(&["node-draining", "node-drained", "node-lost"]), Some(Stage::Drained));
-        assert_eq!(stage(&["node-draining", "node-drain-refused"]), Some(Stage::Refused));
+        assert_eq!(
+            stage(&["node-draining", "node-drained", "node-lost"]),
+            Some(DrainStage::Drained)
+        );
+        assert_eq!(stage(&["node-draining", "node-drain-refused"]), Some(DrainStage::Refused));
     }
 }

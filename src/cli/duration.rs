@@ -2,7 +2,8 @@ use std::time::Duration;
 
 use navarch_config::{DurationError, parse_duration};
 
-/// Reads a duration as configuration files have it, `30s`, `1h30m` or `0`, or in days: `90d`, `1d12h`.
+/// Parses a duration in configuration file syntax (`30s`, `1h30m`, `0`), extended with days (`90d`,
+/// `1d12h`).
 pub(crate) fn parse(text: &str) -> Result<Duration, DurationError> {
     let Some((days, rest)) = text.split_once('d') else { return parse_duration(text) };
     let hours = days.parse::<u32>().map(|days| Duration::from_hours(24) * days);
@@ -13,16 +14,16 @@ pub(crate) fn parse(text: &str) -> Result<Duration, DurationError> {
     }
 }
 
-/// Reads a duration that must not be zero.
+/// Parses a duration and rejects zero.
 pub(crate) fn parse_positive(text: &str) -> Result<Duration, String> {
     match parse(text) {
-        Ok(Duration::ZERO) => Err(format!("`{text}` is no time at all: use at least `1ms`")),
+        Ok(Duration::ZERO) => Err(format!("`{text}` is too short: use at least `1ms`")),
         Ok(duration) => Ok(duration),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// Milliseconds, for messages that carry them.
+/// Converts a duration to milliseconds for API requests, saturating on overflow.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
@@ -31,10 +32,8 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 mod tests {
     use super::*;
 
-    /// Without it a flag could mean another time than the same text in a configuration file, or a mistyped
-    /// one be taken for another.
     #[test]
-    fn durations_are_those_of_configuration_files_and_days() {
+    fn duration_flags_accept_config_syntax_and_days() {
         for (text, expected) in
             [("0", 0), ("30s", 30_000), ("1h30m", 5_400_000), ("1.5h", 5_400_000)]
         {

@@ -15,41 +15,42 @@ use super::{
     output::{Format, Record as _, age, message, message_value},
 };
 
-/// Events read at a time.
+/// Maximum number of events per request.
 const PAGE: u32 = 1_000;
 
-/// How many events are shown when the person does not say since when.
+/// Number of events shown when `--since` is not set.
 const RECENT: u64 = 100;
 
-/// Between two tries of a broken watch.
+/// Delay before reopening an interrupted event stream.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// `navarch events`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct EventsArguments {
-    /// Go on with new events as they happen
+    /// Stream new events as they are recorded
     #[arg(long)]
     follow: bool,
-    /// Only events of the last 1h30m, since a time like 2026-12-18T17:00:00Z, or after an index; 0: all that are kept
-    /// [default: the newest 100]
+    /// Only show events newer than a duration (1h30m), a time (2026-12-18T17:00:00Z) or an index; 0
+    /// shows all retained events [default: the newest 100]
     #[arg(long, value_name = "DURATION|TIME|INDEX")]
     since: Option<Since>,
-    /// Only events about this, like node/n-1, pool/training, or a bare id
+    /// Only show events about this subject, such as node/n-1, pool/training or a bare ID
     #[arg(long, value_name = "ID")]
     subject: Option<String>,
-    /// Only events of this kind, like node-lost
+    /// Only show events of this kind, such as node-lost
     #[arg(long)]
     kind: Option<String>,
-    /// Only what this one did, like token:ada, controller:replacer or operator; a bare name will do
+    /// Only show events by this actor, such as token:ada, controller:replacer or operator; the
+    /// prefix is optional
     #[arg(long)]
     actor: Option<String>,
 }
 
-/// Where to begin in the journal.
+/// The position in the event log at which to start reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Since {
     Index(u64),
-    /// So long ago.
+    /// A duration before the current time.
     Ago(Duration),
     /// Milliseconds since the Unix epoch.
     Time(u64),
@@ -68,75 +69,74 @@ impl FromStr for Since {
         let time = text.parse::<jiff::Timestamp>().ok();
         let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
         ms.map(Self::Time).ok_or_else(|| {
-            format!(
-                "`{text}` is no duration like 1h30m, no time like 2026-12-18T17:00:00Z and no index"
-            )
+            format!("`{text}` is not a duration (1h30m), a time (2026-12-18T17:00:00Z) or an index")
         })
     }
 }
 
 impl EventsArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let wanted = ListEventsRequest {
+        let filter = ListEventsRequest {
             subject: self.subject.unwrap_or_default(),
             kind: self.kind.unwrap_or_default(),
             actor: self.actor.unwrap_or_default(),
             ..ListEventsRequest::default()
         };
-        let mut journal = Journal::open(wanted, self.since, invocation).await?;
+        let mut reader = EventReader::open(filter, self.since, invocation).await?;
         if self.follow {
-            return journal.follow(invocation).await;
+            return reader.follow(invocation).await;
         }
-        let events = journal.read(invocation).await?;
+        let events = reader.read(invocation).await?;
         invocation.printer.list(&events, "no events")
     }
 }
 
-/// Reads the journal from an index on.
-pub(super) struct Journal {
+/// Reads the event log, starting after a given index.
+pub(super) struct EventReader {
     client: Client,
-    /// Which events; where to begin is told apart.
-    wanted: ListEventsRequest,
+    /// The event filter. The start position is tracked separately in `since`.
+    filter: ListEventsRequest,
     since: Option<u64>,
 }
 
-impl Journal {
+impl EventReader {
     pub(super) async fn open(
-        wanted: ListEventsRequest,
+        filter: ListEventsRequest,
         since: Option<Since>,
         invocation: &Invocation,
     ) -> Result<Self, Failure> {
-        let mut journal = Self { client: invocation.client()?, wanted, since: None };
+        let mut reader = Self { client: invocation.client()?, filter, since: None };
         let now_ms = invocation.clock.wall_ms();
         let time_ms = match since {
-            None => return Ok(journal),
+            None => return Ok(reader),
             Some(Since::Index(index)) => {
-                journal.since = Some(index);
-                return Ok(journal);
+                reader.since = Some(index);
+                return Ok(reader);
             }
             Some(Since::Time(ms)) => ms,
             Some(Since::Ago(ago)) => now_ms.saturating_sub(duration::millis(ago)),
         };
-        journal.since = Some(journal.before(time_ms, invocation).await?);
-        Ok(journal)
+        reader.since = Some(reader.before(time_ms, invocation).await?);
+        Ok(reader)
     }
 
-    /// All events up to now.
+    /// Returns the matching events that have been recorded so far.
     pub(super) async fn read(&self, invocation: &Invocation) -> Result<Vec<FleetEvent>, Failure> {
         let mut since = match self.since {
             Some(since) => since,
-            // Those that are asked for are few, and so is what people do: all of them.
-            None if self.wanted != ListEventsRequest::default() => 0,
+            // Filtered results, including the audit log, are small, so they are read from the
+            // start.
+            None if self.filter != ListEventsRequest::default() => 0,
             None => self.newest(invocation).await?.saturating_sub(RECENT),
         };
         let mut events = Vec::new();
         loop {
             let page = self.page(since, PAGE, invocation).await?;
-            let asked_for_more =
-                !self.wanted.audit && self.since.is_some_and(|asked| asked > 0 && asked == since);
-            if asked_for_more && page.first_index > since.saturating_add(1) {
+            let is_explicit_start = !self.filter.audit
+                && self.since.is_some_and(|requested| requested > 0 && requested == since);
+            if is_explicit_start && page.first_index > since.saturating_add(1) {
                 message(&format!(
-                    "the journal starts at index {}: events before it are no longer kept",
+                    "the event log starts at index {}: earlier events are no longer retained",
                     page.first_index
                 ));
             }
@@ -148,7 +148,8 @@ impl Journal {
         }
     }
 
-    /// The index after which the events are of `time_ms` or later; by halves, since the journal is in order.
+    /// Returns the index after which all events are from `time_ms` or later. Uses binary search,
+    /// because the event log is ordered by time.
     async fn before(&self, time_ms: u64, invocation: &Invocation) -> Result<u64, Failure> {
         let (mut before, mut end) = (0, self.newest(invocation).await?);
         while before < end {
@@ -164,7 +165,7 @@ impl Journal {
         Ok(before)
     }
 
-    /// The index of the newest event.
+    /// Returns the index of the newest event.
     async fn newest(&self, invocation: &Invocation) -> Result<u64, Failure> {
         Ok(self.page(0, 1, invocation).await?.last_index)
     }
@@ -175,11 +176,11 @@ impl Journal {
         limit: u32,
         invocation: &Invocation,
     ) -> Result<api::ListEventsResponse, Failure> {
-        let request = ListEventsRequest { since, limit, ..self.wanted.clone() };
-        invocation.call_on::<ListEvents>(&self.client, "read the journal", request).await
+        let request = ListEventsRequest { since, limit, ..self.filter.clone() };
+        invocation.call_on::<ListEvents>(&self.client, "read the event log", request).await
     }
 
-    /// Prints events as they happen, over failures of replicas, until the person stops it.
+    /// Prints new events until interrupted, reconnecting when a replica fails.
     pub(super) async fn follow(&mut self, invocation: &mut Invocation) -> Result<(), Failure> {
         if self.since.is_none() {
             self.since = Some(self.newest(invocation).await?);
@@ -194,7 +195,7 @@ impl Journal {
             }
             if let Err(failure) = failure {
                 let waited = now.since(silent_since);
-                if !passing(failure.kind()) || waited >= invocation.settings.timeout {
+                if !is_transient(failure.kind()) || waited >= invocation.settings.timeout {
                     return Err(failure);
                 }
             } else {
@@ -204,10 +205,10 @@ impl Journal {
         }
     }
 
-    /// Prints what one replica tells until the stream breaks.
+    /// Prints the events from one replica until its stream ends.
     async fn follow_one_stream(&mut self, invocation: &mut Invocation) -> Result<(), Failure> {
-        const WHAT: &str = "follow the journal";
-        let ListEventsRequest { subject, audit, actor, kind, .. } = self.wanted.clone();
+        const WHAT: &str = "follow the event log";
+        let ListEventsRequest { subject, audit, actor, kind, .. } = self.filter.clone();
         let request = api::WatchEventsRequest { since: self.since, subject, audit, actor, kind };
         let opened = self.client.watch_events(request).await;
         let mut stream = opened.map_err(|error| Failure::from_call(WHAT, &error))?;
@@ -218,23 +219,24 @@ impl Journal {
                     print(&event, invocation)?;
                 }
                 Ok(None) => return Ok(()),
-                Err(status) if broken(status.code()) => return Ok(()),
+                Err(status) if is_replica_failure(status.code()) => return Ok(()),
                 Err(status) => return Err(Failure::from_status(WHAT, &status)),
             }
         }
     }
 }
 
-/// Whether a stream ended for its replica's sake, so that another one may go on with it.
-fn broken(code: Code) -> bool {
+/// Returns whether a stream ended because its replica failed, in which case another replica can
+/// resume it.
+fn is_replica_failure(code: Code) -> bool {
     matches!(
         code,
         Code::Unavailable | Code::Cancelled | Code::Unknown | Code::Internal | Code::Aborted
     )
 }
 
-/// Whether another try may go better.
-fn passing(kind: FailureKind) -> bool {
+/// Returns whether a retry may succeed.
+fn is_transient(kind: FailureKind) -> bool {
     match kind {
         FailureKind::Unreachable | FailureKind::TimedOut => true,
         FailureKind::OutputClosed
@@ -256,7 +258,8 @@ fn print(event: &FleetEvent, invocation: &mut Invocation) -> Result<(), Failure>
     }
 }
 
-/// One event as one line: a stream has no widths to agree on.
+/// Formats an event as one line. Columns are not aligned, because a stream's widths are not known
+/// in advance.
 pub(crate) fn line(event: &FleetEvent) -> String {
     let cells = event.cells(0);
     let changes = cells.get(5).map(|cell| cell.text()).filter(|text| *text != "-");
@@ -277,9 +280,8 @@ pub(crate) fn line(event: &FleetEvent) -> String {
 mod tests {
     use super::*;
 
-    /// Without it `--since 1h` would be refused, or a time be taken for another.
     #[test]
-    fn since_takes_spans_times_and_indexes() {
+    fn since_flag_parses_durations_times_and_indexes() {
         let read = |text: &str| text.parse::<Since>();
         assert_eq!(read("3"), Ok(Since::Index(3)));
         assert_eq!(read("1h"), Ok(Since::Ago(Duration::from_hours(1))));

@@ -12,13 +12,13 @@ use super::{
 /// `navarch explain KIND NAME`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ExplainArguments {
-    /// What it is
+    /// Kind of resource
     kind: Kind,
-    /// Its name or id
+    /// Name or ID of the resource
     name: String,
 }
 
-/// What can be explained.
+/// A kind of resource that `explain` supports.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Kind {
     Pool,
@@ -27,7 +27,7 @@ enum Kind {
 }
 
 impl Kind {
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Self::Pool => "pool",
             Self::Node => "node",
@@ -38,7 +38,7 @@ impl Kind {
 
 impl ExplainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let (kind, name) = (self.kind.word(), self.name);
+        let (kind, name) = (self.kind.as_str(), self.name);
         let subject = format!("{kind}/{name}");
         let request = api::ExplainRequest { subject: subject.clone() };
         let what = format!("explain {kind} {name}");
@@ -58,23 +58,23 @@ impl ExplainArguments {
     }
 }
 
-/// Lines for a person: what weighs most first.
+/// Formats an explanation as text, with the most important findings first.
 fn text(explained: &api::ExplainResponse) -> String {
     let mut lines = vec![one_line_of(&format!("{}: {}", explained.subject, explained.summary))];
     lines.extend(pairs(&explained.findings));
     if !explained.inputs.is_empty() {
-        let again = match explained.reproduced {
-            Some(true) => "the strategy decides the same from them again",
-            Some(false) => "the strategy, changed since, would decide otherwise",
-            None => "not made again by this replica",
+        let replay = match explained.reproduced {
+            Some(true) => "replaying them gives the same decision",
+            Some(false) => "the strategy has changed and would now decide differently",
+            None => "not replayed by this replica",
         };
         lines.push(String::new());
-        lines.push(format!("last decision's inputs ({again}):"));
+        lines.push(format!("last decision's inputs ({replay}):"));
         lines.extend(pairs(&explained.inputs));
     }
     if !explained.events.is_empty() {
         lines.push(String::new());
-        lines.push("journal:".to_owned());
+        lines.push("events:".to_owned());
         lines.extend(explained.events.iter().map(event));
     }
     lines.join("\n")

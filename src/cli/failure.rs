@@ -12,30 +12,30 @@ use tonic::Code;
 
 use super::output;
 
-/// Characters in a line that is not to be broken.
-const UNBROKEN: usize = 10_000;
+/// A line width large enough to disable wrapping.
+const NO_WRAP_WIDTH: usize = 10_000;
 
-/// Why a command did not do what it was asked to; each kind has an exit code of its own.
+/// The reason a command failed. Each kind has a distinct exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FailureKind {
-    /// Whoever reads our output has gone: nothing is left to say.
+    /// The reader closed stdout, so no error is printed.
     OutputClosed,
-    /// Refused, or tried and failed.
+    /// The request was rejected, or the operation failed.
     Refused,
-    /// The command line or a file is wrong.
+    /// The command line or an input file is invalid.
     Usage,
-    /// What was named does not exist.
+    /// The requested resource does not exist.
     NotFound,
-    /// No replica answers, or the group has no leader.
+    /// No replica is reachable, or the group has no leader.
     Unreachable,
-    /// The time allowed passed first; what was asked may have taken effect.
+    /// The timeout expired. The request may still have taken effect.
     TimedOut,
-    /// The token is missing, wrong, or not enough.
+    /// The token is missing, invalid, or lacks the required permission.
     NotAllowed,
 }
 
 impl FailureKind {
-    /// The exit code, as the command-line contract lists them.
+    /// Returns the exit code that the CLI contract assigns to this kind.
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Self::OutputClosed => 0,
@@ -49,7 +49,7 @@ impl FailureKind {
     }
 }
 
-/// A failed command: what failed, on which value, why, and what to do next.
+/// A command's error: a kind, a message, and an optional hint about what to do next.
 #[derive(Debug)]
 pub(crate) struct Failure {
     kind: FailureKind,
@@ -59,56 +59,59 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
-    /// A failure that says `message`.
+    /// Creates a failure with the given kind and message.
     pub(crate) fn new(kind: FailureKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), help: None, cause: None }
     }
 
-    /// A wrong command line or file.
+    /// Creates a failure for an invalid command line or input file.
     pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self::new(FailureKind::Usage, message)
     }
 
-    /// Something that was tried and did not work.
+    /// Creates a failure for an operation that was rejected or did not succeed.
     pub(crate) fn refused(message: impl Into<String>) -> Self {
         Self::new(FailureKind::Refused, message)
     }
 
-    /// Adds the next thing to try.
+    /// Adds a hint about what to try next.
     pub(crate) fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }
 
-    /// A file that cannot be used; `cause` says why and can point into it.
-    pub(crate) fn wrong_file(cause: impl Diagnostic + Send + Sync + 'static) -> Self {
+    /// Creates a failure for an invalid file. `cause` supplies the message and the source
+    /// locations.
+    pub(crate) fn invalid_file(cause: impl Diagnostic + Send + Sync + 'static) -> Self {
         let mut failure = Self::usage(cause.to_string());
         failure.cause = Some(Box::new(cause));
         failure
     }
 
-    /// The failures of one command that was to do `count` things.
+    /// Combines the failures of a command that attempted `count` operations. Returns `Ok` if there
+    /// are none.
     pub(crate) fn of_many(mut failures: Vec<Self>, count: usize) -> Result<(), Self> {
         match (failures.len(), count) {
             (0, _) => Ok(()),
             (1, 1) => Err(failures.remove(0)),
             (failed, _) => {
-                let told: Vec<_> = failures.iter().map(Self::to_string).collect();
-                let message = format!("{failed} of {count} failed:\n{}", told.join("\n"));
+                let messages: Vec<_> = failures.iter().map(Self::to_string).collect();
+                let message = format!("{failed} of {count} failed:\n{}", messages.join("\n"));
                 Err(Self::new(failures.remove(0).kind, message))
             }
         }
     }
 
-    /// What kind of failure it is.
+    /// Returns the failure's kind.
     pub(crate) fn kind(&self) -> FailureKind {
         self.kind
     }
 
-    /// A call to the control plane that failed while doing `what`, like `list the nodes`.
+    /// Converts a failed RPC into a failure. `what` names the operation, such as `list the nodes`.
     pub(crate) fn from_call(what: &str, error: &CallError) -> Self {
         let kind = FailureKind::from(error.failure());
-        // What a replica says may hold what others wrote; mistakes of a file come a line each.
+        // A replica's error may contain untrusted text, so unprintable characters are removed.
+        // Newlines are kept, because configuration errors are listed one per line.
         let text = format!("cannot {what}: {error}");
         let text = text.replace(
             |letter: char| navarch_outbound::is_unprintable(letter) && letter != '\n',
@@ -116,13 +119,14 @@ impl Failure {
         );
         let failure = Self::new(kind, text);
         match next_step(kind) {
-            // Who is known and may not do this needs other rights, not another token.
+            // An authenticated caller that is denied needs more permissions, so the hint about
+            // supplying a token would mislead.
             Some(help) if error.code() != Code::PermissionDenied => failure.help(help),
             _ => failure,
         }
     }
 
-    /// A stream that a replica ended while doing `what`.
+    /// Converts the error status of a stream into a failure. `what` names the operation.
     pub(crate) fn from_status(what: &str, status: &tonic::Status) -> Self {
         let error = CallError::Refused {
             code: status.code(),
@@ -133,26 +137,27 @@ impl Failure {
         Self::from_call(what, &error)
     }
 
-    /// Prints the failure on stderr and answers its exit code.
+    /// Prints the failure to stderr and returns its exit code.
     pub(crate) fn report(self) -> ExitCode {
         let code = ExitCode::from(self.kind.exit_code());
         if self.kind != FailureKind::OutputClosed {
-            set_look(io::stderr().is_terminal());
+            set_error_style(io::stderr().is_terminal());
             output::message(&format!("{:?}", miette::Report::new(self)));
         }
         code
     }
 }
 
-/// In a file or a pipe an error is for a program or for a search: messages stay on one line.
-fn set_look(terminal: bool) {
-    // It fails when it was set before, which is as well.
+/// Configures error rendering. If stderr is not a terminal, messages are not wrapped, so that they
+/// are easy to parse and search.
+fn set_error_style(terminal: bool) {
+    // Setting the hook fails only if a hook is already installed, which is harmless.
     let _ = miette::set_hook(Box::new(move |_| {
         let options = MietteHandlerOpts::new().terminal_links(false);
         if terminal {
             return Box::new(options.build());
         }
-        Box::new(options.width(UNBROKEN).unicode(false).build())
+        Box::new(options.width(NO_WRAP_WIDTH).unicode(false).build())
     }));
 }
 
@@ -190,27 +195,29 @@ impl From<navarch_client::Failure> for FailureKind {
     }
 }
 
-/// The next command to try; the reason itself says it for the other kinds.
+/// Returns a hint for this kind of failure, or `None` if the error message is sufficient.
 fn next_step(kind: FailureKind) -> Option<&'static str> {
     match kind {
         FailureKind::NotFound => {
-            Some("`navarch list` and `navarch instance list` show what there is")
+            Some("run `navarch list` or `navarch instance list` to see the existing resources")
         }
         FailureKind::Unreachable => Some(
-            "name the replicas with --server host:port,... or NAVARCH_SERVER; `navarch replica list` asked of each shows which have a leader",
+            "specify the replicas with --server host:port,... or NAVARCH_SERVER; run `navarch \
+             replica list` against each one to see which have a leader",
         ),
         FailureKind::TimedOut => {
-            Some("`navarch status` shows how the group is; --timeout gives a call more time")
+            Some("run `navarch status` to check the group, or increase --timeout")
         }
         FailureKind::NotAllowed => Some(
-            "name the file of your token with --token-file, or set NAVARCH_AUTH_TOKEN to the one that the replicas were started with",
+            "pass a token with --token-file, or set NAVARCH_AUTH_TOKEN to the token that the \
+             replicas were started with",
         ),
         FailureKind::OutputClosed | FailureKind::Refused | FailureKind::Usage => None,
     }
 }
 
 impl From<io::Error> for Failure {
-    /// An error of writing to stdout.
+    /// Converts an error from writing to stdout.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::new(FailureKind::OutputClosed, "the output was closed");
@@ -223,9 +230,8 @@ impl From<io::Error> for Failure {
 mod tests {
     use super::*;
 
-    /// Without it scripts could not tell failures apart by the exit codes of the contract.
     #[test]
-    fn each_kind_has_the_contracts_exit_code() {
+    fn failure_kinds_map_to_documented_exit_codes() {
         let table = [
             (FailureKind::OutputClosed, 0),
             (FailureKind::Refused, 1),
@@ -240,9 +246,8 @@ mod tests {
         }
     }
 
-    /// Without it a refusal of a replica could end with the code of another one.
     #[test]
-    fn answers_of_replicas_lead_to_their_kind() {
+    fn grpc_status_codes_map_to_failure_kinds() {
         use tonic::Code;
         let table = [
             (Code::NotFound, FailureKind::NotFound),
@@ -268,9 +273,9 @@ mod tests {
         }
     }
 
-    /// Without it `navarch list | head` would end with an error.
+    /// `navarch list | head` must not exit with an error.
     #[test]
-    fn a_closed_pipe_is_no_failure() {
+    fn broken_pipe_exits_with_code_0() {
         let failure = Failure::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert_eq!(failure.kind().exit_code(), 0);
         let failure = Failure::from(io::Error::from(io::ErrorKind::StorageFull));

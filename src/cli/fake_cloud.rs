@@ -23,40 +23,41 @@ use super::{
 /// `navarch fake-cloud`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FakeCloudArguments {
-    /// Where it listens, host:port
+    /// Address to listen on, as host:port
     #[arg(long, value_name = "ADDR", default_value = "127.0.0.1:50101")]
     listen: String,
-    /// The file that remembers every request and effect; it is gone on with
+    /// File that records every request and its effect; an existing ledger is resumed
     #[arg(long, value_name = "FILE")]
     ledger: PathBuf,
-    /// Boot a simulated agent on each machine, which calls these replicas
+    /// Start a simulated agent on each machine and connect it to these replicas
     #[arg(long, value_name = "HOST:PORT,...")]
     agents_to: Option<String>,
-    /// The provider's name that the agents register under
+    /// Provider name that the agents register with
     #[arg(long, default_value = "fake")]
     provider: String,
-    /// How busy the agents say that their GPUs are, percent
+    /// GPU utilization that the agents report, in percent
     #[arg(long, default_value_t = 50.0, value_parser = percent)]
     gpu_utilization: f64,
-    /// GPUs of a machine whose type is not in the catalogue
+    /// GPU count for instance types that are not in the catalog
     #[arg(long, default_value_t = 8)]
     gpu_count: u32,
-    /// From the purchase of a machine until it runs
+    /// Time from the launch of a machine until it is running
     #[arg(long, default_value = "2s", value_parser = duration::parse, value_name = "DURATION")]
     boot_delay: Duration,
-    /// From the termination of a machine until it is gone
+    /// Time from a termination request until the machine is terminated
     #[arg(long, default_value = "1s", value_parser = duration::parse, value_name = "DURATION")]
     shutdown_delay: Duration,
-    /// How many machines of a type there can be; may be repeated
+    /// Maximum number of machines of an instance type; may be repeated
     #[arg(long = "capacity", value_name = "TYPE=N", value_parser = capacity)]
     capacities: Vec<(String, u32)>,
-    /// Where SSH reaches each machine [default: port 22 of an address that is made up]
+    /// SSH address to report for every machine [default: port 22 of a fictitious address]
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     ssh: Option<(String, u16)>,
-    /// The environment variable that holds the token which callers must present [default: nobody needs one]
+    /// Environment variable that contains the token that clients must present [default: no
+    /// authentication]
     #[arg(long, value_name = "NAME")]
     token_env: Option<String>,
-    /// Which cloud it speaks like. Of AWS, the token is the secret access key
+    /// Cloud API to emulate; for AWS, the token is the secret access key
     #[arg(long, value_enum, default_value_t)]
     dialect: Dialect,
     #[command(flatten)]
@@ -116,27 +117,27 @@ async fn serve(
     if let Some((host, port)) = ssh {
         cloud.set_ssh(&host, port);
     }
-    tracing::info!(address = %cloud.address(), ?dialect, "fake cloud listens");
+    tracing::info!(address = %cloud.address(), ?dialect, "fake cloud is listening");
     cloud.run(stop).await
 }
 
 fn address(text: &str) -> Result<(String, u16), String> {
     let parts = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
     let address = parts.and_then(|(host, port)| Some((host.to_owned(), port.parse().ok()?)));
-    address.ok_or_else(|| format!("`{text}` is no HOST:PORT"))
+    address.ok_or_else(|| format!("`{text}` is not in the form HOST:PORT"))
 }
 
 fn capacity(text: &str) -> Result<(String, u32), String> {
     let (name, count) = parse_pair(text)?;
     match count.parse() {
         Ok(count) => Ok((name, count)),
-        Err(_) => Err(format!("`{text}`: `{count}` is no number of machines")),
+        Err(_) => Err(format!("`{text}`: `{count}` is not a valid machine count")),
     }
 }
 
 fn percent(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(percent) if (0.0..=100.0).contains(&percent) => Ok(percent),
-        _ => Err(format!("`{text}` is no number from 0 to 100")),
+        _ => Err(format!("`{text}` is not a number from 0 to 100")),
     }
 }

@@ -4,38 +4,43 @@ use navarch_proto::api;
 
 use super::{failure::Failure, invocation::Invocation};
 
-/// `navarch get ID`, and `navarch get TYPE [NAME]` as kubectl has it.
+/// `navarch get ID`, or the kubectl-style `navarch get TYPE [NAME]`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GetArguments {
-    /// The node; or a type: nodes, instances, pools, replicas, gpus, breakers or events
+    /// Node ID, or a resource type: nodes, instances, pools, replicas, gpus, breakers or events
     node_id: String,
-    /// With a type: the one record to show
+    /// Name of the resource to show, if the first argument is a type
     name: Option<String>,
 }
 
-/// A type of records, and the commands that show them.
-struct Type {
+/// A resource type, with the commands that list and show its resources.
+struct ResourceType {
     names: &'static [&'static str],
     list: &'static [&'static str],
     one: Option<&'static [&'static str]>,
 }
 
-const TYPES: &[Type] = &[
-    Type { names: &["nodes", "node", "no"], list: &["list"], one: Some(&["node", "get"]) },
-    Type {
+const TYPES: &[ResourceType] = &[
+    ResourceType { names: &["nodes", "node", "no"], list: &["list"], one: Some(&["node", "get"]) },
+    ResourceType {
         names: &["instances", "instance"],
         list: &["instance", "list"],
         one: Some(&["instance", "get"]),
     },
-    Type { names: &["pools", "pool"], list: &["pool", "list"], one: Some(&["pool", "get"]) },
-    Type { names: &["replicas", "replica"], list: &["replica", "list"], one: None },
-    Type { names: &["gpus", "gpu"], list: &["gpu", "list"], one: None },
-    Type { names: &["breakers", "breaker"], list: &["breaker", "list"], one: None },
-    Type { names: &["events", "event", "ev"], list: &["events"], one: None },
+    ResourceType {
+        names: &["pools", "pool"],
+        list: &["pool", "list"],
+        one: Some(&["pool", "get"]),
+    },
+    ResourceType { names: &["replicas", "replica"], list: &["replica", "list"], one: None },
+    ResourceType { names: &["gpus", "gpu"], list: &["gpu", "list"], one: None },
+    ResourceType { names: &["breakers", "breaker"], list: &["breaker", "list"], one: None },
+    ResourceType { names: &["events", "event", "ev"], list: &["events"], one: None },
 ];
 
 impl GetArguments {
-    /// The command line that a type stands for; none: a node is named.
+    /// Returns the equivalent command line for a resource type, or `None` if the argument is a node
+    /// ID.
     pub(crate) fn command_line(&self) -> Result<Option<Vec<&str>>, Failure> {
         let named = TYPES.iter().find(|known| known.names.contains(&self.node_id.as_str()));
         let Some(named) = named else {
@@ -43,16 +48,18 @@ impl GetArguments {
                 return Ok(None);
             }
             let types: Vec<_> = TYPES.iter().map(|known| known.names[0]).collect();
-            let message = format!("`{}` is no type of records", self.node_id);
-            return Err(Failure::usage(message).help(format!("the types are {}", types.join(", "))));
+            let message = format!("unknown resource type `{}`", self.node_id);
+            return Err(Failure::usage(message).help(format!("valid types: {}", types.join(", "))));
         };
         let command = match (&self.name, named.one) {
             (None, _) => named.list.to_vec(),
             (Some(name), Some(one)) => [one, &[name.as_str()]].concat(),
             (Some(_), None) => {
                 let list = named.list.join(" ");
-                let message = format!("{} are shown together only", named.names[0]);
-                return Err(Failure::usage(message).help(format!("`navarch {list}` lists them")));
+                let message = format!("{} cannot be shown by name", named.names[0]);
+                return Err(
+                    Failure::usage(message).help(format!("run `navarch {list}` to list them"))
+                );
             }
         };
         Ok(Some(command))
@@ -69,22 +76,21 @@ pub(crate) async fn show(id: &str, invocation: &mut Invocation) -> Result<(), Fa
     invocation.printer.one(&node)
 }
 
-/// Reads one node.
+/// Fetches a node by ID.
 pub(crate) async fn fetch(invocation: &Invocation, id: &str) -> Result<api::NodeInfo, Failure> {
     let request = api::GetNodeRequest { node_id: id.to_owned() };
     let answer = invocation.call::<GetNode>(&format!("read node {id}"), request).await?;
-    answer
-        .node
-        .ok_or_else(|| Failure::refused(format!("cannot read node {id}: the answer holds no node")))
+    answer.node.ok_or_else(|| {
+        Failure::refused(format!("cannot read node {id}: the response contains no node"))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Without it a habit of kubectl would read a node of that name, or a mistyped type show something else.
     #[test]
-    fn types_stand_for_their_commands() {
+    fn get_maps_resource_types_to_equivalent_commands() {
         let read = |node_id: &str, name: Option<&str>| {
             let arguments =
                 GetArguments { node_id: node_id.to_owned(), name: name.map(str::to_owned) };

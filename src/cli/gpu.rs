@@ -11,19 +11,19 @@ use super::{
 /// `navarch gpu ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum GpuCommand {
-    /// List GPUs of machines that were given up on: for a week no machine may have one of them
+    /// List quarantined GPUs; machines that contain one are rejected for a week
     List,
-    /// Show what happened to a GPU within 90 days, whichever machine it was in
+    /// Show a GPU's incidents of the last 90 days, across all machines
     History {
-        /// Its UUID; a node's id shows what happened there and names no GPU
+        /// GPU UUID, or a node ID to show the node's incidents that identify no GPU
         uuid: String,
     },
     /// Release a GPU from quarantine, after a repair or a false alarm
     #[command(visible_alias = "release")]
     Forgive {
-        /// Its UUID
+        /// GPU UUID
         uuid: String,
-        /// Why, for the journal
+        /// Reason to record in the event log
         #[arg(long)]
         reason: String,
     },
@@ -33,33 +33,35 @@ impl GpuCommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         match self {
             Self::List => {
-                let what = "list the GPUs that were given up on";
+                let what = "list the quarantined GPUs";
                 let request = api::ListGivenUpGpusRequest {};
                 let answer = invocation.call::<ListGivenUpGpus>(what, request).await?;
-                invocation.printer.list(&answer.gpus, "no GPU is refused")
+                invocation.printer.list(&answer.gpus, "no quarantined GPUs")
             }
             Self::History { uuid } => {
                 let what = format!("show the history of GPU {uuid}");
                 let request = api::GetGpuHistoryRequest { gpu: uuid.clone() };
                 let answer = invocation.call::<GetGpuHistory>(&what, request).await?;
-                invocation
-                    .printer
-                    .list(&answer.incidents, "nothing happened to it within 90 days")?;
+                invocation.printer.list(&answer.incidents, "no incidents in the last 90 days")?;
                 if !answer.node_id.is_empty() {
                     message(&format!("GPU {uuid} is in node {}", answer.node_id));
                 }
                 if answer.quarantined_until.is_some() {
-                    message("no machine may have it: `navarch gpu list` says why, and until when");
+                    message(
+                        "the GPU is quarantined; run `navarch gpu list` for the reason and \
+                         expiry time",
+                    );
                 }
                 Ok(())
             }
             Self::Forgive { uuid, reason } => {
-                let what = format!("forgive GPU {uuid}");
+                let what = format!("release GPU {uuid}");
                 let request = api::ForgiveGpuRequest { uuid: uuid.clone(), reason };
                 let answer = invocation.call::<ForgiveGpu>(&what, request).await?;
                 let value = message_value("navarch.ForgiveGpuResponse", &answer)?;
                 let text = format!(
-                    "GPU {uuid} is forgiven: machines may have it again; a pause that it caused at its provider runs out by itself"
+                    "GPU {uuid} is released from quarantine; any launch pause that it caused at \
+                     its provider expires automatically"
                 );
                 invocation.printer.result(&text, &uuid, &value)
             }

@@ -13,22 +13,22 @@ use super::{
     output::{Record as _, message_value},
 };
 
-/// Instances asked for at a time.
+/// Maximum number of instances per request.
 const PAGE_SIZE: u32 = 10_000;
 
 /// `navarch instance ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum InstanceCommand {
-    /// List rented machines
+    /// List instances
     List(ListArguments),
-    /// Show one rented machine
+    /// Show an instance
     Get {
-        /// The instance, by our id or by its provider's
+        /// Instance ID, either Navarch's or the provider's
         instance_id: String,
     },
-    /// Take a running machine into a pool; it keeps its work
+    /// Add a running machine to a pool without disrupting its workloads
     Adopt(AdoptArguments),
-    /// Give a rented machine back, after its node is drained
+    /// Drain an instance's node and terminate the instance
     #[command(alias = "delete")]
     Terminate(TerminateArguments),
 }
@@ -36,14 +36,14 @@ pub(crate) enum InstanceCommand {
 /// `navarch instance adopt PROVIDER ID --pool NAME`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AdoptArguments {
-    /// The provider that it is rented from, as the configuration names it
+    /// Name of the machine's provider in the configuration
     provider: String,
-    /// The provider's own id of the machine, under which its agent has registered
+    /// The provider's ID for the machine, which its agent must have registered with
     id: String,
-    /// The pool that it is to count towards
+    /// Pool to add the machine to
     #[arg(long)]
     pool: String,
-    /// Why; kept in the journal
+    /// Reason to record in the event log
     #[arg(long)]
     reason: Option<String>,
 }
@@ -51,15 +51,16 @@ pub(crate) struct AdoptArguments {
 /// `navarch instance terminate ID`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TerminateArguments {
-    /// The instance, by our id or by its provider's
+    /// Instance ID, either Navarch's or the provider's
     instance_id: String,
-    /// Give it back at once, with the work that its node has
+    /// Terminate immediately without draining; running workloads are lost
     #[arg(long, conflicts_with = "deadline")]
     force: bool,
-    /// When the drain ends even if work is left; 0s: never [default: 1h]
+    /// Time after which the drain completes even if workloads remain; 0s means no deadline
+    /// [default: 1h]
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     deadline: Option<Duration>,
-    /// Why; kept in the journal
+    /// Reason to record in the event log
     #[arg(long)]
     reason: Option<String>,
 }
@@ -67,16 +68,16 @@ pub(crate) struct TerminateArguments {
 /// `navarch instance list`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ListArguments {
-    /// Only instances of this pool
+    /// Only list instances in this pool
     #[arg(long)]
     pool: Option<String>,
-    /// Only instances in this state
+    /// Only list instances in this state
     #[arg(long, value_enum, ignore_case = true)]
     state: Option<InstanceStateChoice>,
-    /// Only instances of this provider
+    /// Only list instances from this provider
     #[arg(long)]
     provider: Option<String>,
-    /// Only instances in this region
+    /// Only list instances in this region
     #[arg(long)]
     region: Option<String>,
 }
@@ -97,14 +98,14 @@ impl InstanceCommand {
 
 async fn adopt(arguments: AdoptArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let AdoptArguments { provider, id, pool, reason } = arguments;
-    level::require(1, "the adoption of a machine by hand", invocation).await?;
+    level::require(1, "adopting a machine manually", invocation).await?;
     let what = format!("adopt {id}");
     let reason = reason.unwrap_or_default();
     let request = api::AdoptInstanceRequest { provider, provider_ref: id, pool, reason };
     let answer = invocation.call::<AdoptInstance>(&what, request).await?;
     match &answer.instance {
         Some(instance) => invocation.printer.one(instance),
-        None => Err(Failure::refused(format!("cannot {what}: the answer holds no instance"))),
+        None => Err(Failure::refused(format!("cannot {what}: the response contains no instance"))),
     }
 }
 
@@ -137,22 +138,22 @@ async fn fetch(id: &str, invocation: &Invocation) -> Result<api::InstanceInfo, F
     let request = api::GetInstanceRequest { instance_id: id.to_owned() };
     let what = format!("read instance {id}");
     let answer = invocation.call::<GetInstance>(&what, request).await?;
-    answer
-        .instance
-        .ok_or_else(|| Failure::refused(format!("cannot {what}: the answer holds no instance")))
+    answer.instance.ok_or_else(|| {
+        Failure::refused(format!("cannot {what}: the response contains no instance"))
+    })
 }
 
-/// Drains the instance's node, unless that is not wanted, and gives the machine back.
+/// Drains the instance's node, unless `--force` is set, and then terminates the instance.
 async fn terminate(
     arguments: TerminateArguments,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
     let TerminateArguments { instance_id, force, deadline, reason } = arguments;
-    level::require(1, "the termination of an instance by hand", invocation).await?;
+    level::require(1, "terminating an instance manually", invocation).await?;
     let instance = fetch(&instance_id, invocation).await?;
     let runs = instance.state() == api::InstanceState::Running && !instance.node_id.is_empty();
     if runs && !force {
-        drain::order(&instance.node_id, deadline, reason.clone()).send(invocation).await?;
+        drain::drain_request(&instance.node_id, deadline, reason.clone()).send(invocation).await?;
         drain::await_drained(&instance.node_id, invocation).await?;
     }
     let what = format!("terminate instance {instance_id}");
@@ -160,11 +161,12 @@ async fn terminate(
     let id = instance.instance_id.clone();
     let request = api::TerminateInstanceRequest { instance_id: id.clone(), reason, force };
     let answer = invocation.call::<TerminateInstance>(&what, request).await?;
-    let mut text = format!("instance {id} is given back");
+    let mut text = format!("instance {id} is terminating");
     if !instance.pool_name.is_empty() {
         let pool = &instance.pool_name;
         text += &format!(
-            "; pool {pool} gets another one, unless `navarch pool scale {pool}` has lowered its target"
+            "; pool {pool} will launch a replacement unless its target is lowered with `navarch \
+             pool scale {pool}`"
         );
     }
     let value = message_value(api::InstanceInfo::MESSAGE, &answer.instance.unwrap_or_default())?;

@@ -5,20 +5,20 @@ use navarch_host::{Clock, Spawner};
 
 use super::{failure::Failure, output::Printer, settings::Settings};
 
-/// What a command runs with.
+/// The settings, printer, clock and spawner available to a running command.
 pub(crate) struct Invocation {
-    /// Flags, environment and context file together.
+    /// Settings merged from flags, the environment and the context file.
     pub(crate) settings: Settings,
-    /// Where data goes.
+    /// Writes command output to stdout.
     pub(crate) printer: Printer,
-    /// Time.
+    /// Source of the current time and of timers.
     pub(crate) clock: Clock,
-    /// Starts tasks.
+    /// Spawns background tasks.
     pub(crate) spawner: Arc<dyn Spawner>,
 }
 
 impl Invocation {
-    /// The options of a client as the settings say.
+    /// Returns client options with the token and TLS options from the settings.
     pub(crate) fn client_options(&self) -> ClientOptions {
         let mut options = ClientOptions::new(self.clock.clone(), Arc::clone(&self.spawner));
         options.token.clone_from(&self.settings.token);
@@ -27,23 +27,24 @@ impl Invocation {
         options
     }
 
-    /// A client of the replicas that the settings name.
+    /// Creates a client for the configured replicas.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
         self.client_with(self.client_options())
     }
 
-    /// A client with options of the caller's.
+    /// Creates a client for the configured replicas with custom `options`.
     pub(crate) fn client_with(&self, options: ClientOptions) -> Result<Client, Failure> {
         Client::new(&self.settings.endpoints, options)
             .map_err(|error| Failure::usage(error.to_string()))
     }
 
-    /// The options of a call as the settings say.
+    /// Returns call options with the configured timeout.
     pub(crate) fn call_options(&self) -> CallOptions {
         CallOptions::within(self.settings.timeout)
     }
 
-    /// Makes one call; `what` names it in an error, like `list the nodes`.
+    /// Makes one RPC on a new client. `what` names the operation in errors, such as
+    /// `list the nodes`.
     pub(crate) async fn call<R: Rpc>(
         &self,
         what: &str,
@@ -53,7 +54,7 @@ impl Invocation {
         self.call_on::<R>(&client, what, request).await
     }
 
-    /// Makes one of several calls over one client.
+    /// Makes an RPC on an existing client. `what` names the operation in errors.
     pub(crate) async fn call_on<R: Rpc>(
         &self,
         client: &Client,

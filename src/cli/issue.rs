@@ -11,30 +11,30 @@ use super::{
     output::{ResultLine, message_value},
 };
 
-/// An order to a node, as it is sent.
-pub(crate) struct Order {
-    /// Which node.
+/// A request to run a command on a node.
+pub(crate) struct CommandRequest {
+    /// ID of the target node.
     pub(crate) node_id: String,
-    /// What to do.
+    /// Type of the command.
     pub(crate) kind: CommandTypeChoice,
-    /// How and why.
+    /// Command parameters, such as `reason` and `deadline`.
     pub(crate) parameters: BTreeMap<String, String>,
 }
 
-impl Order {
-    /// An order with a reason, where one is given.
+impl CommandRequest {
+    /// Creates a request with an optional `reason` parameter.
     pub(crate) fn new(node_id: &str, kind: CommandTypeChoice, reason: Option<String>) -> Self {
         let parameters = reason.map(|reason| ("reason".to_owned(), reason));
         Self { node_id: node_id.to_owned(), kind, parameters: parameters.into_iter().collect() }
     }
 
-    /// `cordon`, `run-diagnostic`, ...
+    /// Returns the command type as spelled on the command line, such as `run-diagnostic`.
     pub(crate) fn kind_name(&self) -> String {
         let kind = api::NodeCommandType::from(self.kind);
         short(kind.as_str_name(), "NODE_COMMAND_TYPE")
     }
 
-    /// Sends the order.
+    /// Sends the request to the control plane.
     pub(crate) async fn send(
         &self,
         invocation: &Invocation,
@@ -47,14 +47,15 @@ impl Order {
         let what = format!("{} node {}", self.kind_name(), self.node_id);
         let mut options = invocation.call_options();
         if self.kind == CommandTypeChoice::Drain {
-            // The answer waits for the workload system's.
+            // A drain needs a longer timeout, because the replica waits for the workload system
+            // before it responds.
             options.attempt_timeout = options.attempt_timeout.max(options.timeout / 2);
         }
         let answer = invocation.client()?.call::<IssueCommand>(request, &options).await;
         Ok(answer.map_err(|error| Failure::from_call(&what, &error))?.message)
     }
 
-    /// The answer as JSON, with the node that it is about.
+    /// Returns the response as JSON, with the `node_id` field added.
     pub(crate) fn value(&self, answer: &api::IssueCommandResponse) -> Result<Value, Failure> {
         let mut value = message_value("navarch.IssueCommandResponse", answer)?;
         if let Value::Object(object) = &mut value {
@@ -64,28 +65,29 @@ impl Order {
     }
 }
 
-/// Sends orders and says of each what became of it, like `node n-1 is cordoned`.
+/// Sends each request and prints its success message, such as `node n-1 is cordoned`.
 pub(crate) async fn run_all(
-    orders: Vec<(Order, String)>,
+    requests: Vec<(CommandRequest, String)>,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
-    let count = orders.len();
-    let (done, failures) = send_all(orders, invocation).await?;
+    let count = requests.len();
+    let (done, failures) = send_all(requests, invocation).await?;
     invocation.printer.results(&done, count > 1)?;
     Failure::of_many(failures, count)
 }
 
-/// Sends orders, each with what to say once it is accepted. One that fails keeps none of the others back.
+/// Sends each request and returns the success lines and the failures. A failure does not stop the
+/// remaining requests.
 pub(crate) async fn send_all(
-    orders: Vec<(Order, String)>,
+    requests: Vec<(CommandRequest, String)>,
     invocation: &Invocation,
 ) -> Result<(Vec<ResultLine>, Vec<Failure>), Failure> {
     let (mut accepted, mut failures) = (Vec::new(), Vec::new());
-    for (order, text) in orders {
-        match order.send(invocation).await {
+    for (request, text) in requests {
+        match request.send(invocation).await {
             Ok(answer) => {
-                let value = order.value(&answer)?;
-                accepted.push(ResultLine { text, name: order.node_id, value });
+                let value = request.value(&answer)?;
+                accepted.push(ResultLine { text, name: request.node_id, value });
             }
             Err(failure) => failures.push(failure),
         }

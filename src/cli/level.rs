@@ -8,22 +8,24 @@ use navarch_proto::api::{self, LevelChange};
 use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{Cell, Column, Format, Record, Tone, message_value, render_pairs},
+    output::{Cell, CellStyle, Column, Format, Record, message_value, render_pairs},
 };
 
 /// `navarch replica level`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LevelArguments {
-    /// Raise it to the next level now; afterwards no replica can go back to the release before
+    /// Raise the feature level by one now; afterward, replicas cannot be rolled back to the
+    /// previous release
     #[arg(long, conflicts_with_all = ["hold", "release"])]
     raise: bool,
-    /// Keep it as it is until `--release`, so that every replica can go back to the release before
+    /// Hold the current feature level until `--release`, so that replicas can be rolled back to the
+    /// previous release
     #[arg(long, conflicts_with = "release")]
     hold: bool,
-    /// End the hold
+    /// Release the hold
     #[arg(long)]
     release: bool,
-    /// Why, for whoever looks at the hold later
+    /// Reason to record with the hold
     #[arg(long, default_value = "", requires = "hold")]
     reason: String,
 }
@@ -37,9 +39,9 @@ impl LevelArguments {
             _ => return show(invocation).await,
         };
         let what = match change {
-            LevelChange::Raise => "raise the level of the group",
-            LevelChange::Hold => "hold the level of the group",
-            _ => "release the level of the group",
+            LevelChange::Raise => "raise the group's feature level",
+            LevelChange::Hold => "hold the group's feature level",
+            _ => "release the hold on the group's feature level",
         };
         let request = api::ChangeLevelRequest { change: change.into(), reason: self.reason };
         let answer = invocation.call::<ChangeLevel>(what, request).await?;
@@ -47,11 +49,11 @@ impl LevelArguments {
         let done = match change {
             LevelChange::Raise => format!("the group is at level {level}"),
             LevelChange::Hold => format!("the group stays at level {level}"),
-            _ => format!("the group is at level {level}, and no longer held there"),
+            _ => format!("the group is at level {level}; the hold is released"),
         };
         let not_told = match answer.not_told.as_slice() {
             [] => String::new(),
-            names => format!("; {} did not answer, and will learn of it later", names.join(", ")),
+            names => format!("; {} did not respond and will be updated later", names.join(", ")),
         };
         let value = message_value("navarch.ChangeLevelResponse", &answer)?;
         invocation.printer.result(&(done + &not_told), &level.to_string(), &value)
@@ -81,15 +83,17 @@ async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure>
     answer.map(|answer| answer.message).map_err(|error| match &error {
         CallError::Refused { code: tonic::Code::Unimplemented, endpoint, .. } => {
             let what = format!(
-                "the replica at {endpoint} runs release 0.1.0, which knows level 0 alone: upgrade it first"
+                "the replica at {endpoint} runs release 0.1.0, which only supports level 0: \
+                 upgrade it first"
             );
             Failure::refused(what)
         }
-        _ => Failure::from_call("read the level of the group", &error),
+        _ => Failure::from_call("read the group's feature level", &error),
     })
 }
 
-/// Checks that the group is at `level`, before a replica of an earlier release is sent what it would drop.
+/// Fails unless the group is at feature level `level` or higher. This avoids sending a request that
+/// a replica of an earlier release would drop.
 pub(crate) async fn require(
     level: u32,
     what: &str,
@@ -100,13 +104,16 @@ pub(crate) async fn require(
         return Ok(());
     }
     let why = match answer.obstacles.as_slice() {
-        [] => "every replica knows it".to_owned(),
+        [] => "every replica supports it".to_owned(),
         obstacles => obstacles.join("; "),
     };
     let at = answer.level;
     let message = format!("{what} needs level {level} of the group, which is at level {at}: {why}");
     let failure = Failure::new(FailureKind::Refused, message);
-    Err(failure.help("`navarch replica level` shows the replicas, `--raise` raises the level"))
+    Err(failure.help(
+        "run `navarch replica level` to see the supported feature levels, and add `--raise` to \
+         raise the level",
+    ))
 }
 
 fn summary(answer: &api::GetLevelResponse, now_ms: u64) -> Vec<(&'static str, Cell)> {
@@ -114,7 +121,7 @@ fn summary(answer: &api::GetLevelResponse, now_ms: u64) -> Vec<(&'static str, Ce
     if answer.held {
         let reason = if answer.hold_reason.is_empty() { "" } else { ": " };
         let text = format!("by an operator{reason}{}", answer.hold_reason);
-        pairs.push(("Held", Cell::toned(text, Tone::Doubtful)));
+        pairs.push(("Held", Cell::styled(text, CellStyle::Warning)));
     }
     if answer.next_level > 0 {
         pairs.push(("Next", next(answer, now_ms)));
@@ -125,17 +132,17 @@ fn summary(answer: &api::GetLevelResponse, now_ms: u64) -> Vec<(&'static str, Ce
 fn next(answer: &api::GetLevelResponse, now_ms: u64) -> Cell {
     let next = answer.next_level;
     if !answer.obstacles.is_empty() {
-        let text = format!("{next}, not yet: {}", answer.obstacles.join("; "));
-        return Cell::toned(text, Tone::Doubtful);
+        let text = format!("{next}, blocked: {}", answer.obstacles.join("; "));
+        return Cell::styled(text, CellStyle::Warning);
     }
     let due_ms = answer.due.as_ref().map_or(0, navarch_proto::timestamp::to_unix_ms);
     let left_ms = due_ms.saturating_sub(now_ms);
     let text = match (answer.held, left_ms) {
-        (true, _) => format!("{next}, once the hold ends"),
+        (true, _) => format!("{next}, after the hold is released"),
         (false, 0) => format!("{next}, within seconds"),
         (false, _) => {
-            let left = super::output::age::humanise(left_ms);
-            format!("{next}, by itself in {left}, or now with --raise")
+            let left = super::output::age::humanize(left_ms);
+            format!("{next}, automatically in {left}, or now with --raise")
         }
     };
     text.into()
@@ -147,7 +154,7 @@ impl Record for api::ReplicaBuild {
         Column::always("ID"),
         Column::always("Name"),
         Column::always("Build"),
-        Column::always("Knows levels"),
+        Column::always("Supported levels"),
     ];
 
     fn name(&self) -> String {
@@ -160,7 +167,7 @@ impl Record for api::ReplicaBuild {
                 Cell::from(self.version.as_str()),
                 format!("{} to {}", self.lowest_level, self.highest_level),
             ),
-            _ => (Cell::toned("does not answer", Tone::Bad), String::new()),
+            _ => (Cell::styled("not responding", CellStyle::Bad), String::new()),
         };
         vec![self.id.to_string().into(), self.name.as_str().into(), build, levels.into()]
     }

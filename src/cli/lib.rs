@@ -1,22 +1,22 @@
-//! The command line: one file per command.
+//! The command-line interface, with one file per command.
 //!
-//! | module | what is there |
+//! | module | contents |
 //! |---|---|
-//! | `arguments` | all commands, and which file carries each out |
-//! | `settings`, `context_file` | flags, environment and context file |
-//! | `invocation` | what a command runs with: settings, printer, clock, client |
-//! | `failure` | errors and the exit codes |
-//! | `output`, `rows` | tables, JSON, YAML, names; how each record looks |
-//! | `choices`, `duration`, `signals` | values of flags; stopping |
-//! | `server`, `dev`, `agent`, `fake_cloud` | commands that run until they are stopped |
+//! | `arguments` | the command tree and dispatch |
+//! | `settings`, `context_file` | global flags, environment and context file |
+//! | `invocation` | a command's settings, printer, clock and client |
+//! | `failure` | errors and exit codes |
+//! | `output`, `rows` | output formats; the table columns of each record type |
+//! | `choices`, `duration`, `signals` | flag value parsers; signal handling |
+//! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
 //! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node` | nodes |
-//! | `node_command`, `issue` | orders to nodes |
+//! | `node_command`, `issue` | node commands |
 //! | `instance`, `pool`, `provider`, `breaker`, `apply`, `config`, `policy/` | the fleet and its configuration |
-//! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the journal, the screen, the group |
-//! | `snapshot/` | the fleet's state in a file, and a group made of one |
-//! | `bench` | load from outside |
+//! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
+//! | `snapshot/` | saving the fleet state to a file and restoring a group from it |
+//! | `bench` | load generators |
 //! | `sim` | scenarios on simulated fleets |
-//! | `context`, `version`, `completion`, `man_pages` | about this program |
+//! | `context`, `version`, `completion`, `man_pages` | client settings and documentation |
 
 mod agent;
 mod apply;
@@ -91,13 +91,16 @@ use self::{
     settings::{GlobalArguments, Settings},
 };
 
-/// What processes that serve others log. The Raft library would say ten times a second that a replica is
-/// away, and dump its state at each start; what matters of it `navarch_cluster` says.
+/// Default log filter for long-running commands. OpenRaft is limited to errors, because it logs an
+/// unreachable replica ten times a second and dumps its state at each start. `navarch_cluster` logs
+/// the relevant Raft events.
 const SERVING_LEVEL: &str = "info,openraft=error";
 
-/// Runs the command that `arguments` name, the program's own name first, and answers the exit code.
+/// Runs the command line `arguments`, which starts with the binary's name, and returns the exit
+/// code.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    // Generic code is compiled where it is called: all commands would be built with the caller.
+    // Generic code is compiled in the calling crate, so this wrapper delegates to a non-generic
+    // function.
     run_arguments(arguments.into_iter().collect())
 }
 
@@ -105,17 +108,20 @@ fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
     let Arguments { global, command } = match Arguments::try_parse_from(arguments) {
         Ok(arguments) => arguments,
         Err(error) => {
-            // Help and version end here too, with code 0; a closed output is nobody's concern.
+            // `--help` and `--version` also take this path, with exit code 0. A closed output is
+            // ignored.
             let _ = error.print();
             if is_address(&error) {
-                output::message("\ntip: name several replicas in one value, separated by commas");
+                output::message(
+                    "\ntip: to specify several replicas, separate them with commas in one value",
+                );
             }
             return ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(1));
         }
     };
     let result = prepare(&global, &command).and_then(|(settings, runtime)| {
         let result = runtime.block_on(run(settings, command));
-        // A thread that waits for input would hold the process.
+        // A normal shutdown would wait for any thread that is blocked on input.
         runtime.shutdown_background();
         result
     });
@@ -125,7 +131,7 @@ fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
     }
 }
 
-/// Whether an address stands where a command is expected: after `--server A B`.
+/// Returns whether an address was parsed as the subcommand, as happens with `--server A B`.
 fn is_address(error: &clap::Error) -> bool {
     let given = error.get(ContextKind::InvalidSubcommand);
     matches!(given, Some(ContextValue::String(given)) if given.contains(':'))
@@ -144,11 +150,13 @@ fn prepare(global: &GlobalArguments, command: &Command) -> Result<(Settings, Run
     let mut builder = if command.serves() {
         runtime::Builder::new_multi_thread()
     } else {
-        // One thread starts at once, and costs a load generator the least for each call.
+        // A single-threaded runtime starts fastest and has the lowest per-call cost for load
+        // generators.
         runtime::Builder::new_current_thread()
     };
     let runtime = builder.enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::refused(format!("cannot start: {error}")))?;
+    let runtime = runtime
+        .map_err(|error| Failure::refused(format!("cannot start the async runtime: {error}")))?;
     Ok((settings, runtime))
 }
 

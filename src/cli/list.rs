@@ -8,25 +8,26 @@ use super::{
     invocation::Invocation,
 };
 
-/// Nodes asked for at a time: far below the size limit of an answer, few enough calls for a large fleet.
+/// Maximum number of nodes per request. A page stays far below the response size limit, and a large
+/// fleet needs few requests.
 const PAGE_SIZE: u32 = 5_000;
 
 /// `navarch list`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ListArguments {
-    /// Only nodes of this provider
+    /// Only list nodes from this provider
     #[arg(long)]
     provider: Option<String>,
-    /// Only nodes in this region
+    /// Only list nodes in this region
     #[arg(long)]
     region: Option<String>,
-    /// Only nodes with this status
+    /// Only list nodes with this status
     #[arg(long, value_enum, ignore_case = true)]
     status: Option<NodeStatusChoice>,
-    /// Only nodes of this pool
+    /// Only list nodes in this pool
     #[arg(long)]
     pool: Option<String>,
-    /// Only nodes with this label; may be repeated
+    /// Only list nodes with this label; may be repeated
     #[arg(short = 'l', long = "label", visible_alias = "selector", value_name = "K=V", value_parser = parse_pair)]
     labels: Vec<(String, String)>,
 }
@@ -50,7 +51,7 @@ impl ListArguments {
     }
 }
 
-/// All nodes that a request asks for, over all pages.
+/// Fetches all nodes that match `request`, following pagination.
 pub(crate) async fn nodes(
     mut request: api::ListNodesRequest,
     invocation: &Invocation,

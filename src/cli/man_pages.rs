@@ -8,7 +8,7 @@ use super::{arguments::Arguments, failure::Failure, invocation::Invocation};
 /// `navarch man-pages DIR`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ManPagesArguments {
-    /// Where the pages go, one file per command; the folder is created if it is missing
+    /// Output directory, created if missing; one file is written per command
     directory: PathBuf,
 }
 
@@ -21,7 +21,7 @@ impl ManPagesArguments {
                 Failure::refused(format!("cannot write manual pages to {directory}: {error}"))
             })?;
         let text = format!(
-            "The manual pages are in {directory}; `man -l {directory}/navarch.1` shows the first."
+            "Wrote the man pages to {directory}. Run `man -l {directory}/navarch.1` to view them."
         );
         let name = directory.to_string();
         invocation.printer.result(&text, &name, &json!({ "directory": name }))

@@ -11,34 +11,35 @@ use super::{
 /// `navarch node ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// List nodes, like `navarch list`
+    /// List nodes (same as `navarch list`)
     List(ListArguments),
-    /// Show one node, like `navarch get`
+    /// Show a node (same as `navarch get`)
     #[command(alias = "status")]
     Get {
-        /// The node
+        /// Node ID
         node_id: String,
     },
-    /// Let a node take no new work, like `navarch cordon`
+    /// Mark nodes as unschedulable (same as `navarch cordon`)
     Cordon(CordonArguments),
-    /// Let a cordoned or unhealthy node take work again, like `navarch uncordon`
+    /// Mark cordoned or unhealthy nodes as schedulable (same as `navarch uncordon`)
     Uncordon(UncordonArguments),
-    /// Move a node's work elsewhere, like `navarch drain`
+    /// Cordon nodes and evict their workloads (same as `navarch drain`)
     Drain(DrainArguments),
-    /// Reset a node's GPUs, restart its machine, or have another machine take its place, now
+    /// Repair a node now by resetting its GPUs, rebooting it or replacing it
     Repair(RepairArguments),
-    /// Forget the secret with which a node's agent speaks, so that its machine may register with a new disk
+    /// Clear a node's agent secret, so that the machine can register again after its disk is
+    /// replaced
     Reset {
-        /// The node
+        /// Node ID
         node_id: String,
-        /// Why, for the journal
+        /// Reason to record in the event log
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Remove a standalone or terminated node from the records
+    /// Delete the record of a standalone or terminated node
     #[command(visible_alias = "delete")]
     Forget {
-        /// The node
+        /// Node ID
         node_id: String,
     },
 }
@@ -61,13 +62,13 @@ impl NodeCommand {
 async fn reset(node_id: &str, reason: String, invocation: &mut Invocation) -> Result<(), Failure> {
     let request = api::ResetNodeSecretRequest { node_id: node_id.to_owned(), reason };
     invocation.call::<ResetNodeSecret>(&format!("reset node {node_id}"), request).await?;
-    let text = format!("node {node_id} may register with another secret");
+    let text = format!("node {node_id} can now register with a new secret");
     invocation.printer.result(&text, node_id, &json!({ "node_id": node_id }))
 }
 
 async fn forget(node_id: &str, invocation: &mut Invocation) -> Result<(), Failure> {
     let request = api::ForgetNodeRequest { node_id: node_id.to_owned() };
-    invocation.call::<ForgetNode>(&format!("forget node {node_id}"), request).await?;
-    let text = format!("node {node_id} is forgotten");
+    invocation.call::<ForgetNode>(&format!("delete node {node_id}"), request).await?;
+    let text = format!("node {node_id} is deleted");
     invocation.printer.result(&text, node_id, &json!({ "node_id": node_id }))
 }

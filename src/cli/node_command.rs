@@ -8,21 +8,21 @@ use super::{
     choices::{self, CommandTypeChoice, parse_pair, short},
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    issue::Order,
+    issue::CommandRequest,
     output::{Record as _, message_value},
 };
 
-/// How often the result of a command is looked for.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// Interval between polls for a command's result.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// `navarch command ...`
 #[derive(Clone, Debug, Subcommand)]
-pub(crate) enum NodeOrderCommand {
-    /// Order something of a node
+pub(crate) enum CommandSubcommand {
+    /// Send a command to a node
     Send(SendArguments),
     /// List a node's commands, oldest first
     List {
-        /// The node
+        /// Node ID
         node_id: String,
     },
 }
@@ -30,20 +30,20 @@ pub(crate) enum NodeOrderCommand {
 /// `navarch command send NODE TYPE [k=v...]`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SendArguments {
-    /// The node
+    /// Node ID
     node_id: String,
-    /// What it should do
+    /// Type of command
     #[arg(value_enum, ignore_case = true)]
     kind: CommandTypeChoice,
     /// Parameters of the command
     #[arg(value_name = "K=V", value_parser = parse_pair)]
     parameters: Vec<(String, String)>,
-    /// Wait until the node has done it; --timeout limits the wait where it is given
+    /// Wait for the command to finish; an explicit --timeout limits the wait
     #[arg(long)]
     wait: bool,
 }
 
-impl NodeOrderCommand {
+impl CommandSubcommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         match self {
             Self::Send(arguments) => send(arguments, invocation).await,
@@ -59,21 +59,25 @@ impl NodeOrderCommand {
 }
 
 async fn send(arguments: SendArguments, invocation: &mut Invocation) -> Result<(), Failure> {
-    let order = Order {
+    let command_request = CommandRequest {
         node_id: arguments.node_id,
         kind: arguments.kind,
         parameters: choices::pairs(&arguments.parameters),
     };
-    let answer = order.send(invocation).await?;
+    let answer = command_request.send(invocation).await?;
     let id = answer.command_id.clone();
     if !arguments.wait {
-        let text =
-            format!("command {id} ({}) is issued to node {}", order.kind_name(), order.node_id);
-        return invocation.printer.result(&text, &id, &order.value(&answer)?);
+        let text = format!(
+            "command {id} ({}) is issued to node {}",
+            command_request.kind_name(),
+            command_request.node_id
+        );
+        return invocation.printer.result(&text, &id, &command_request.value(&answer)?);
     }
     let command = outcome(&id, invocation).await?;
     let state = short(command.state().as_str_name(), "COMMAND_STATE");
-    let text = format!("command {id} on node {}: {state}\n{}", order.node_id, command.output);
+    let text =
+        format!("command {id} on node {}: {state}\n{}", command_request.node_id, command.output);
     let value = message_value(api::CommandInfo::MESSAGE, &command)?;
     invocation.printer.result(text.trim_end(), &id, &value)?;
     if command.state() == api::CommandState::Succeeded {
@@ -81,12 +85,15 @@ async fn send(arguments: SendArguments, invocation: &mut Invocation) -> Result<(
     }
     Err(Failure::refused(format!(
         "command {id} on node {} {state}: {}",
-        order.node_id, command.error
+        command_request.node_id, command.error
     ))
-    .help(format!("`navarch command list {}` shows its history", order.node_id)))
+    .help(format!(
+        "run `navarch command list {}` to see the node's command history",
+        command_request.node_id
+    )))
 }
 
-/// Waits until the command is finished; without a limit of the person's, as long as it takes.
+/// Polls until the command finishes. Waits indefinitely unless `--timeout` was set explicitly.
 async fn outcome(id: &str, invocation: &Invocation) -> Result<api::CommandInfo, Failure> {
     let client = invocation.client()?;
     let started = invocation.clock.now();
@@ -100,11 +107,13 @@ async fn outcome(id: &str, invocation: &Invocation) -> Result<api::CommandInfo, 
         }
         let waited = invocation.clock.now().since(started);
         if invocation.settings.timeout_given && waited >= invocation.settings.timeout {
-            let message = format!("command {id} is not finished after {waited:.1?}; it goes on");
-            let help = format!("`navarch command list {}` shows how it ends", command.node_id);
+            let message =
+                format!("command {id} has not finished after {waited:.1?}; it was not canceled");
+            let help =
+                format!("run `navarch command list {}` to check the result", command.node_id);
             return Err(Failure::new(FailureKind::TimedOut, message).help(help));
         }
-        invocation.clock.sleep(LOOK_EVERY).await;
+        invocation.clock.sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -3,36 +3,37 @@ use navarch_proto::api::{self, NodeStatus};
 
 use super::{choices::parse_pair, failure::Failure, invocation::Invocation, list};
 
-/// The nodes that a command is about: named, or all that match.
+/// Selects a command's target nodes by ID, pool or label.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NodeSelection {
-    /// The nodes
+    /// Node IDs
     #[arg(value_name = "NODE_ID")]
     node_ids: Vec<String>,
-    /// All nodes of this pool
+    /// Select all nodes in this pool
     #[arg(long, value_name = "NAME", conflicts_with = "node_ids")]
     pub(crate) pool: Option<String>,
-    /// All nodes with this label; may be repeated
+    /// Select all nodes with this label; may be repeated
     #[arg(short = 'l', long = "label", visible_alias = "selector", value_name = "K=V", value_parser = parse_pair,
           conflicts_with = "node_ids")]
     labels: Vec<(String, String)>,
 }
 
 impl NodeSelection {
-    /// Whether anything is named.
+    /// Returns whether no node ID, pool or label was given.
     pub(crate) fn is_empty(&self) -> bool {
         self.node_ids.is_empty() && self.pool.is_none() && self.labels.is_empty()
     }
 
-    /// The nodes' ids; of those that match, the ones that `concerns` says yes to. Nodes that are gone never match.
+    /// Returns the IDs of the selected nodes. Selection by pool or label skips terminated nodes and
+    /// nodes that `is_eligible` rejects.
     pub(crate) async fn resolve(
         &self,
         invocation: &Invocation,
-        concerns: impl Fn(&navarch_proto::api::NodeInfo) -> bool,
+        is_eligible: impl Fn(&navarch_proto::api::NodeInfo) -> bool,
     ) -> Result<Vec<String>, Failure> {
         if self.is_empty() {
-            return Err(Failure::usage("no node is named")
-                .help("name nodes, or all of a pool with --pool, or those with a label with -l"));
+            return Err(Failure::usage("no nodes specified")
+                .help("specify node IDs, a pool with --pool, or a label with -l"));
         }
         if !self.node_ids.is_empty() {
             return Ok(self.node_ids.clone());
@@ -45,11 +46,11 @@ impl NodeSelection {
         let nodes = list::nodes(request, invocation).await?;
         let matching = nodes
             .into_iter()
-            .filter(|node| node.status() != NodeStatus::Terminated && concerns(node));
+            .filter(|node| node.status() != NodeStatus::Terminated && is_eligible(node));
         let ids: Vec<_> = matching.map(|node| node.node_id).collect();
         match ids.is_empty() {
-            true => Err(Failure::refused("no node matches that this could be done to")
-                .help("`navarch list` takes the same --pool and -l, and shows each status")),
+            true => Err(Failure::refused("no eligible nodes match the selection")
+                .help("run `navarch list` with the same --pool and -l to see each node's status")),
             false => Ok(ids),
         }
     }

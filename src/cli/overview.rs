@@ -7,7 +7,7 @@ use super::{
     backup,
     choices::short,
     failure::{Failure, FailureKind},
-    output::{Cell, Column, Record, Screen, Tone, age, render, render_pairs},
+    output::{Cell, CellStyle, Column, Record, Screen, age, render, render_pairs},
 };
 
 const CONTROLLER_COLUMNS: [Column; 6] = [
@@ -19,28 +19,24 @@ const CONTROLLER_COLUMNS: [Column; 6] = [
     Column::always("Summary"),
 ];
 
-/// The fleet and the group of replicas on one screen.
+/// The data for the status screen: the fleet and the replica group.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Overview {
-    /// Nodes, instances, pools, control loops.
     pub(crate) fleet: api::GetFleetStatusResponse,
-    /// The replicas.
     pub(crate) group: api::ListReplicasResponse,
 }
 
 impl Overview {
-    /// The replica that leads.
     pub(crate) fn leader(&self) -> Option<&ReplicaInfo> {
         let id = self.group.leader_id;
         self.group.replicas.iter().find(|replica| id != 0 && replica.id == id)
     }
 
-    /// Its name.
     pub(crate) fn leader_name(&self) -> Option<&str> {
         self.leader().map(|leader| leader.name.as_str())
     }
 
-    /// Fails where the group can acknowledge no write, so that scripts notice.
+    /// Fails if the group cannot commit writes, so that scripts can detect the outage.
     pub(crate) fn require_majority(&self) -> Result<(), Failure> {
         let redundancy = Redundancy::of(&self.group);
         let (message, help) = match redundancy.outlook() {
@@ -50,23 +46,22 @@ impl Overview {
                 "start the replicas that are down; the runbook has a section for a lost majority",
             ),
             Outlook::NoLeader => (
-                "the replica that answered knows no leader, so writes through it fail".to_owned(),
+                "the replica that responded knows no leader, so writes through it fail".to_owned(),
                 "query the other replicas, and start those that are down; the runbook has a section for a lost majority",
             ),
         };
         Err(Failure::new(FailureKind::Unreachable, message).help(help))
     }
 
-    /// The screen.
     pub(crate) fn render(&self, now_ms: u64, wide: bool, screen: Screen) -> String {
         let mut parts = vec![render_pairs(&self.summary(now_ms), screen)];
         parts.extend(section(&self.group.replicas, now_ms, wide, screen));
         parts.extend(section(&self.fleet.pools, now_ms, wide, screen));
         parts.extend(controllers(&self.fleet.controllers, now_ms, wide, screen));
         if !self.fleet.unhealthy_nodes.is_empty() {
-            parts.push("Nodes that want attention".to_owned());
+            parts.push("Nodes that need attention".to_owned());
             parts.extend(section(&self.fleet.unhealthy_nodes, now_ms, wide, screen));
-            // The wide table has a column for them.
+            // The wide table already has a column for the causes.
             parts.extend(self.causes(screen).filter(|_| !wide));
         }
         parts.join("\n\n")
@@ -100,28 +95,28 @@ impl Overview {
             pairs.push(("Agents", single_replica(fleet)));
         }
         if !fleet.weaknesses.is_empty() {
-            pairs.push(("Security", Cell::toned(fleet.weaknesses.join("; "), Tone::Doubtful)));
+            pairs.push(("Security", Cell::styled(fleet.weaknesses.join("; "), CellStyle::Warning)));
         }
         if !fleet.duplicate_node_ids.is_empty() {
             let text = format!(
-                "{}: a second machine wants to register under the id, and is refused; give each one its own \
-                 --node-id",
+                "{}: a second machine tried to register with this ID and was rejected; give each \
+                 machine a unique --node-id",
                 fleet.duplicate_node_ids.join(", ")
             );
-            pairs.push(("Duplicate ids", Cell::toned(text, Tone::Bad)));
+            pairs.push(("Duplicate ids", Cell::styled(text, CellStyle::Bad)));
         }
         if let Some(status) = &fleet.backup {
             pairs.push(("Backup", backup::line(status, now_ms)));
         }
         if !fleet.failing_rules.is_empty() {
-            let told = Cell::toned(fleet.failing_rules.join("; "), Tone::Bad);
-            pairs.push(("Failing rules", told));
+            let cell = Cell::styled(fleet.failing_rules.join("; "), CellStyle::Bad);
+            pairs.push(("Failing rules", cell));
         }
         if !fleet.superseded.is_empty() {
-            pairs.insert(0, ("Stopped", Cell::toned(fleet.superseded.as_str(), Tone::Bad)));
+            pairs.insert(0, ("Stopped", Cell::styled(fleet.superseded.as_str(), CellStyle::Bad)));
         }
         if let Some(mode) = &fleet.adopt_mode {
-            pairs.insert(0, ("Adopt mode", adopting(mode)));
+            pairs.insert(0, ("Adopt mode", adopt_mode_line(mode)));
         }
         pairs
     }
@@ -133,21 +128,21 @@ impl Overview {
                     "{} (term {}, session {})",
                     leader.name, leader.term, self.fleet.session
                 );
-                Cell::toned(text, Tone::Good)
+                Cell::styled(text, CellStyle::Good)
             }
-            None => Cell::toned("none", Tone::Bad),
+            None => Cell::styled("none", CellStyle::Bad),
         }
     }
 
-    /// The level of the group, and which builds its replicas run where they differ.
+    /// Formats the group's feature level, and lists the replicas' versions if they differ.
     fn level_line(&self) -> Cell {
         let builds: BTreeSet<_> = self.group.replicas.iter().map(|one| &*one.version).collect();
         let builds: Vec<_> = builds.into_iter().filter(|version| !version.is_empty()).collect();
         let level = self.fleet.level;
         match builds.as_slice() {
             [_, _, ..] => {
-                let text = format!("{level} (replicas run the builds {})", builds.join(" and "));
-                Cell::toned(text, Tone::Doubtful)
+                let text = format!("{level} (replicas run versions {})", builds.join(" and "));
+                Cell::styled(text, CellStyle::Warning)
             }
             _ => level.to_string().into(),
         }
@@ -162,25 +157,25 @@ impl Overview {
                 format!("{voters}, {needed} needed; only the leader knows how many are reachable")
             }
         };
-        Cell::toned(text, tone(redundancy))
+        Cell::styled(text, style(redundancy))
     }
 }
 
-/// Says which voters are not live, and how many more may fail.
+/// Formats which voters are not live and how many more failures the group tolerates.
 pub(crate) fn redundancy_line(group: &api::ListReplicasResponse) -> Cell {
     let redundancy = Redundancy::of(group);
-    Cell::toned(redundancy.to_string(), tone(redundancy))
+    Cell::styled(redundancy.to_string(), style(redundancy))
 }
 
-fn tone(redundancy: Redundancy<'_>) -> Tone {
+fn style(redundancy: Redundancy<'_>) -> CellStyle {
     match (redundancy.is_complete(), redundancy.is_critical()) {
-        (true, _) => Tone::Good,
-        (false, true) => Tone::Bad,
-        (false, false) => Tone::Doubtful,
+        (true, _) => CellStyle::Good,
+        (false, true) => CellStyle::Bad,
+        (false, false) => CellStyle::Warning,
     }
 }
 
-/// Counts by status as `16 (15 active, 1 unhealthy)`; zeros are left out.
+/// Formats counts by status, such as `16 (15 active, 1 unhealthy)`. Zero counts are omitted.
 pub(crate) fn counts(counts: &HashMap<String, u32>, prefix: &str) -> String {
     let mut known: Vec<_> = counts.iter().filter(|(_, count)| **count > 0).collect();
     if known.is_empty() {
@@ -199,34 +194,38 @@ fn breakers(breakers: &[String]) -> Cell {
     if breakers.is_empty() {
         return "none".into();
     }
-    Cell::toned(breakers.join("; "), Tone::Bad)
+    Cell::styled(breakers.join("; "), CellStyle::Bad)
 }
 
-/// Agents that are silent while one replica is down.
+/// Formats the warning about agents that have the address of only one replica.
 fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     let count = fleet.single_replica_nodes;
     let named = &fleet.single_replica_node_ids;
     let more = if count as usize > named.len() { ", ..." } else { "" };
     let text = format!(
-        "{count} know one replica only and are lost with it ({}{more}); give them the addresses of all replicas, or \
-         one name for all",
+        "{count} are configured with only one replica and disconnect if it fails ({}{more}); \
+         give them the addresses of all replicas, or a DNS name that resolves to all",
         named.join(", ").replace(navarch_outbound::is_unprintable, " ")
     );
-    Cell::toned(text, Tone::Doubtful)
+    Cell::styled(text, CellStyle::Warning)
 }
 
-/// A restored fleet stands still, which a person must see first.
-fn adopting(mode: &api::AdoptMode) -> Cell {
+/// Formats the notice that a restored fleet is in adopt mode.
+fn adopt_mode_line(mode: &api::AdoptMode) -> Cell {
     let mut text = format!(
-        "nothing is bought, given back or scaled since the restore of index {}; {} machines adopted",
+        "launches, terminations and scaling are paused since the restore of index {}; {} \
+         machines adopted",
         mode.snapshot_index, mode.adopted
     );
     if mode.unknown_agents > 0 {
         let ids = mode.unknown_agent_ids.join(", ");
-        text.push_str(&format!("; {} agents beat unregistered ({ids})", mode.unknown_agents));
+        text.push_str(&format!(
+            "; {} unregistered agents are sending heartbeats ({ids})",
+            mode.unknown_agents
+        ));
     }
-    text.push_str("; `navarch snapshot end-adoption` ends it");
-    Cell::toned(text, Tone::Doubtful)
+    text.push_str("; run `navarch snapshot end-adoption` to resume");
+    Cell::styled(text, CellStyle::Warning)
 }
 
 fn section<R: Record>(records: &[R], now_ms: u64, wide: bool, screen: Screen) -> Option<String> {
@@ -249,7 +248,7 @@ fn controllers(
     let rows: Vec<Vec<Cell>> = reports
         .iter()
         .map(|report| {
-            let tone = if report.failed == 0 { Tone::Plain } else { Tone::Bad };
+            let style = if report.failed == 0 { CellStyle::Plain } else { CellStyle::Bad };
             let summary =
                 if report.last_error.is_empty() { &report.summary } else { &report.last_error };
             vec![
@@ -257,8 +256,8 @@ fn controllers(
                 age::age(report.finished_at.as_ref(), now_ms).into(),
                 format!("{}us", report.duration_us).into(),
                 report.steps.to_string().into(),
-                Cell::toned(report.failed.to_string(), tone),
-                Cell::toned(summary.as_str(), tone),
+                Cell::styled(report.failed.to_string(), style),
+                Cell::styled(summary.as_str(), style),
             ]
         })
         .collect();
@@ -311,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn response_of_a_follower_shows_no_counts_and_no_progress() {
+    fn follower_response_omits_reachable_count_and_progress() {
         let mut overview = overview();
         let replicas =
             (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });
@@ -324,16 +323,15 @@ mod tests {
         assert!(!leader.split_whitespace().any(|cell| cell == "0"), "{leader}");
     }
 
-    /// Without it a script would take a group that refuses every write for a healthy one.
     #[test]
-    fn a_group_without_a_majority_is_a_failure() {
+    fn require_majority_fails_without_quorum_or_leader() {
         let mut overview = overview();
         assert!(overview.require_majority().is_ok());
         overview.group.replicas[0].state = "unreachable".to_owned();
         let failure = overview.require_majority().unwrap_err();
         assert_eq!(failure.kind(), FailureKind::Unreachable);
         assert!(failure.to_string().contains("r1 and r3 are unreachable"), "{failure}");
-        // Another replica does not know whom the leader hears.
+        // A follower does not know which replicas the leader can reach.
         overview.group.answered_by = 1;
         overview.group.replicas.iter_mut().for_each(|replica| replica.state.clear());
         assert!(overview.require_majority().is_ok());
@@ -341,9 +339,8 @@ mod tests {
         assert!(overview.require_majority().is_err());
     }
 
-    /// Without it nobody would see why a restored fleet does nothing, or which agents are not heard.
     #[test]
-    fn a_fleet_that_stands_still_says_so_first() {
+    fn status_shows_adopt_mode_on_first_line() {
         let mut overview = overview();
         overview.fleet.adopt_mode = Some(api::AdoptMode {
             adopted: 3,
@@ -352,29 +349,38 @@ mod tests {
             ..Default::default()
         });
         let text = overview.render(0, false, Screen::default());
-        assert!(text.starts_with("Adopt mode: nothing is bought"), "{text}");
-        assert!(text.contains("3 machines adopted; 1 agents beat unregistered (old-1)"), "{text}");
+        assert!(
+            text.starts_with("Adopt mode: launches, terminations and scaling are paused"),
+            "{text}"
+        );
+        assert!(
+            text.contains(
+                "3 machines adopted; 1 unregistered agents are sending heartbeats (old-1)"
+            ),
+            "{text}"
+        );
     }
 
-    /// Without it a person would learn with the first replica that is down which nodes depended on it.
     #[test]
-    fn agents_that_know_one_replica_are_told_of() {
+    fn status_warns_about_agents_configured_with_one_replica() {
         let mut overview = overview();
         overview.fleet.single_replica_nodes = 7;
         overview.fleet.single_replica_node_ids = vec!["n-1".to_owned(), "n-2".to_owned()];
         let text = overview.render(0, false, Screen::default());
         assert!(
-            text.contains("7 know one replica only and are lost with it (n-1, n-2, ...)"),
+            text.contains(
+                "7 are configured with only one replica and disconnect if it fails (n-1, n-2, \
+                 ...)"
+            ),
             "{text}"
         );
-        // A group of one has no other.
+        // A single-replica group has no other address to configure, so the warning is omitted.
         overview.group.replicas.truncate(1);
-        assert!(!overview.render(0, false, Screen::default()).contains("know one replica"));
+        assert!(!overview.render(0, false, Screen::default()).contains("only one replica"));
     }
 
-    /// Without it the one screen would miss what an operator looks for first.
     #[test]
-    fn the_screen_names_leader_voters_nodes_and_pools() {
+    fn status_shows_leader_voters_nodes_and_pools() {
         let text = overview().render(0, false, Screen::default());
         for part in [
             "Leader:     r2 (term 7, session 42)",

@@ -19,56 +19,57 @@ use super::{
 pub(crate) enum PoolCommand {
     /// List pools
     List,
-    /// Show one pool
+    /// Show a pool
     Get {
-        /// The pool
+        /// Pool name
         name: String,
     },
-    /// Set a pool's target within its limits, and hold its autoscaler off for a while
+    /// Set a pool's target size, within its limits, and temporarily suspend its autoscaler
     Scale(ScaleArguments),
-    /// Freeze a pool: nothing is bought, given back, replaced or scaled
+    /// Pause a pool, which stops its launches, terminations, replacements and scaling
     Pause {
-        /// The pool
+        /// Pool name
         name: String,
-        /// Why, for the journal
+        /// Reason to record in the event log
         #[arg(long, default_value = "")]
         reason: String,
-        /// For how long; afterwards it goes on by itself [default: until it is resumed]
+        /// Resume automatically after this duration [default: stay paused until resumed]
         #[arg(long = "for", value_parser = duration::parse_positive, value_name = "DURATION")]
         duration: Option<Duration>,
     },
-    /// Let a paused pool go on
+    /// Resume a paused pool
     Resume {
-        /// The pool
+        /// Pool name
         name: String,
     },
-    /// Order machines at once where the pool waits after refusals, or after machines that never served
+    /// Retry launches now for a pool that is backing off after rejected launches or instances that
+    /// never became ready
     Retry {
-        /// The pool
+        /// Pool name
         name: String,
-        /// Why, for the journal
+        /// Reason to record in the event log
         #[arg(long, default_value = "")]
         reason: String,
     },
-    /// Tell a pool's figures, which its autoscaler goes by until they expire
+    /// Report a pool's metrics, which its autoscaler uses until they expire
     Report(ReportArguments),
 }
 
 /// `navarch pool scale NAME --nodes N`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ScaleArguments {
-    /// The pool
+    /// Pool name
     name: String,
-    /// How many nodes it should have
+    /// Target number of nodes
     #[arg(long)]
     nodes: u32,
-    /// How long the autoscaler keeps off [default: 1h]
+    /// How long to suspend the autoscaler [default: 1h]
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     hold: Option<Duration>,
-    /// Why, for the journal
+    /// Reason to record in the event log
     #[arg(long, default_value = "")]
     reason: String,
-    /// Print which machines would go, and change nothing
+    /// Print the instances that would be terminated without changing anything
     #[arg(long)]
     dry_run: bool,
 }
@@ -76,18 +77,18 @@ pub(crate) struct ScaleArguments {
 /// `navarch pool report NAME --queue-depth N`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReportArguments {
-    /// The pool
+    /// Pool name
     name: String,
-    /// Jobs that wait
+    /// Number of pending jobs
     #[arg(long, value_name = "N")]
     pending_jobs: Option<u32>,
-    /// Jobs that wait or run
+    /// Number of pending and running jobs
     #[arg(long, value_name = "N", required_unless_present_any = ["pending_jobs", "utilization"])]
     queue_depth: Option<u32>,
-    /// Utilisation in percent, 0 to 100
+    /// Utilization in percent, from 0 to 100
     #[arg(long, value_name = "PERCENT", allow_negative_numbers = true)]
     utilization: Option<f64>,
-    /// How long the figures hold, at most 1h [default: 5m]
+    /// How long the metrics stay valid, at most 1h [default: 5m]
     #[arg(long, value_parser = duration::parse_positive, value_name = "DURATION")]
     ttl: Option<Duration>,
 }
@@ -105,13 +106,13 @@ impl PoolCommand {
                 let request = api::GetPoolRequest { name: name.clone() };
                 let answer = invocation.call::<GetPool>(&what, request).await;
                 let answer = suggest_pool(answer, &name, invocation).await?;
-                let pool = present(answer.pool, &what)?;
+                let pool = require_pool(answer.pool, &what)?;
                 invocation.printer.one(&pool)
             }
             Self::Scale(arguments) => scale(arguments, invocation).await,
             Self::Pause { name, reason, duration } => {
                 if duration.is_some() {
-                    level::require(1, "a pause that ends by itself", invocation).await?;
+                    level::require(1, "`pool pause --for`", invocation).await?;
                 }
                 let duration_ms = duration.map_or(0, duration::millis);
                 let request = api::PausePoolRequest { name, paused: true, reason, duration_ms };
@@ -136,7 +137,7 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
     let request = api::ScalePoolRequest { name: name.clone(), nodes, hold_ms, reason, dry_run };
     let answer = invocation.call::<ScalePool>(&what, request).await;
     let answer = suggest_pool(answer, &name, invocation).await?;
-    let pool = present(answer.pool, &what)?;
+    let pool = require_pool(answer.pool, &what)?;
     let text = scaled(&pool, &answer.surplus, dry_run.then_some(nodes));
     let mut value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     if let (Value::Object(object), false) = (&mut value, answer.surplus.is_empty()) {
@@ -150,7 +151,7 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
     invocation.printer.result(&text, &pool.name, &value)
 }
 
-/// What became of a pool, or would become of it with `planned` nodes.
+/// Describes the result of scaling a pool. For a dry run, `planned` is the requested node count.
 fn scaled(pool: &api::PoolInfo, surplus: &[api::SurplusInstance], planned: Option<u32>) -> String {
     let api::PoolInfo { name, size, target, .. } = pool;
     let mut text = match planned {
@@ -158,11 +159,11 @@ fn scaled(pool: &api::PoolInfo, surplus: &[api::SurplusInstance], planned: Optio
         None => format!("pool {name} has the target {target} (size {size})"),
     };
     if let (None, Some(until)) = (planned, &pool.hold_until) {
-        text += &format!("; its autoscaler keeps off until {until}");
+        text += &format!("; its autoscaler is suspended until {until}");
     }
     if !surplus.is_empty() {
         let would = if planned.is_some() { "would be" } else { "are" };
-        text += &format!("\n{} machines {would} drained and given back:", surplus.len());
+        text += &format!("\n{} machines {would} drained and terminated:", surplus.len());
         for one in surplus {
             let node = if one.node_id.is_empty() { "no node yet" } else { one.node_id.as_str() };
             text += &format!("\n  {node} (instance {})", one.instance_id);
@@ -172,12 +173,13 @@ fn scaled(pool: &api::PoolInfo, surplus: &[api::SurplusInstance], planned: Optio
 }
 
 async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> Result<(), Failure> {
-    let (verb, done) = if request.paused { ("pause", "is paused") } else { ("resume", "goes on") };
+    let (verb, done) =
+        if request.paused { ("pause", "is paused") } else { ("resume", "is resumed") };
     let name = request.name.clone();
     let what = format!("{verb} pool {name}");
     let answer = invocation.call::<PausePool>(&what, request).await;
     let answer = suggest_pool(answer, &name, invocation).await?;
-    let pool = present(answer.pool, &what)?;
+    let pool = require_pool(answer.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     let until = pool.paused_until.map(|until| format!(" until {until}")).unwrap_or_default();
     invocation.printer.result(&format!("pool {} {done}{until}", pool.name), &pool.name, &value)
@@ -185,19 +187,19 @@ async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> R
 
 async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Result<(), Failure> {
     level::require(1, "`pool retry`", invocation).await?;
-    let what = format!("let pool {name} try again");
+    let what = format!("retry launches for pool {name}");
     let request = api::RetryPoolRequest { name: name.clone(), reason };
     let answer = invocation.call::<RetryPool>(&what, request).await;
-    let pool = present(suggest_pool(answer, &name, invocation).await?.pool, &what)?;
+    let pool = require_pool(suggest_pool(answer, &name, invocation).await?.pool, &what)?;
     let value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     let missing = pool.target.saturating_sub(pool.size);
-    let text = format!("pool {name} orders what it lacks at once: {missing} machines");
+    let text = format!("pool {name} is retrying launches now: {missing} machines missing");
     invocation.printer.result(&text, &pool.name, &value)
 }
 
 async fn report(arguments: ReportArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let ReportArguments { name, pending_jobs, queue_depth, utilization, ttl } = arguments;
-    let what = format!("report the figures of pool {name}");
+    let what = format!("report metrics for pool {name}");
     let request = api::ReportPoolMetricsRequest {
         pool: name.clone(),
         pending_jobs,
@@ -208,12 +210,12 @@ async fn report(arguments: ReportArguments, invocation: &mut Invocation) -> Resu
     let answer = invocation.call::<ReportPoolMetrics>(&what, request).await;
     let answer = suggest_pool(answer, &name, invocation).await?;
     let until = answer.expires_at.map(|at| at.to_string()).unwrap_or_default();
-    let text = format!("the figures of pool {name} hold until {until}");
+    let text = format!("the metrics of pool {name} are valid until {until}");
     let value = message_value("navarch.ReportPoolMetricsResponse", &answer)?;
     invocation.printer.result(&text, &name, &value)
 }
 
-/// Where there is no pool `name`, names the one that was probably meant, or all.
+/// Adds a hint to a not-found error: the most similar pool name, or else the list of all pools.
 pub(crate) async fn suggest_pool<T>(
     answer: Result<T, Failure>,
     name: &str,
@@ -228,13 +230,13 @@ pub(crate) async fn suggest_pool<T>(
     let names: Vec<_> = listed.pools.iter().map(|pool| pool.name.as_str()).collect();
     Err(match (nearest(name, &names), names.is_empty()) {
         (Some(near), _) => {
-            failure.help(format!("did you mean `{near}`? `navarch pool list` shows all"))
+            failure.help(format!("did you mean `{near}`? `navarch pool list` shows all pools"))
         }
-        (None, false) => failure.help(format!("the pools are {}", names.join(", "))),
-        (None, true) => failure.help("there are no pools; `navarch apply -f FILE` makes them"),
+        (None, false) => failure.help(format!("available pools: {}", names.join(", "))),
+        (None, true) => failure.help("there are no pools; create one with `navarch apply -f FILE`"),
     })
 }
 
-fn present(pool: Option<api::PoolInfo>, what: &str) -> Result<api::PoolInfo, Failure> {
-    pool.ok_or_else(|| Failure::refused(format!("cannot {what}: the answer holds no pool")))
+fn require_pool(pool: Option<api::PoolInfo>, what: &str) -> Result<api::PoolInfo, Failure> {
+    pool.ok_or_else(|| Failure::refused(format!("cannot {what}: the response contains no pool")))
 }

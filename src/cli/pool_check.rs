@@ -1,4 +1,5 @@
-//! What a configuration file asks for and nobody would sell: such a pool is held at run time.
+//! Checks that a configuration's providers can launch instances for its pools. A pool that fails
+//! these checks is held at run time.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -14,16 +15,17 @@ use navarch_provider::{
 
 use super::invocation::Invocation;
 
-/// How long a provider may take to say what it sells.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Timeout for listing a provider's instance types.
+const LIST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Pools that no provider would sell a machine for, and why; offline.
+/// Returns a warning for each pool that none of its providers can launch instances for. Works
+/// offline.
 pub(crate) fn held_pools(config: &Config, invocation: &Invocation) -> Vec<String> {
-    // Which secrets the replicas have is not known here.
+    // The replicas' environment is not available here, so every secret is assumed to be set.
     let context = context(config, invocation, Arc::new(|_| Some("secret".to_owned())));
     let held = |pool: &PoolSpec| {
         let reason = held(config, pool, &context)?;
-        Some(format!("pools.{}: nothing would be bought for it: {reason}", pool.name))
+        Some(format!("pools.{}: no instances can be launched: {reason}", pool.name))
     };
     config.fleet.pools.iter().filter_map(held).collect()
 }
@@ -41,53 +43,57 @@ fn held(config: &Config, pool: &PoolSpec, context: &BuildContext) -> Option<Stri
             reasons.push(format!("no host of {} is of type {wanted}", entry.name));
             continue;
         }
-        // What a program brings along, and machines in the process of a single replica, need no test.
-        let own = spec.r#type == ProviderKind::Custom.name();
+        // Build errors are ignored for custom providers, which an embedding binary supplies, and
+        // for the in-process fake provider of a single replica.
+        let is_custom = spec.r#type == ProviderKind::Custom.name();
         let is_fake = spec.r#type == ProviderKind::Fake.name();
         let alone = is_fake && spec.url.is_empty() && context.voters < 2;
-        // So is a cluster that only its own Pods know.
+        // The in-cluster Kubernetes configuration exists only inside a Pod, so that error is
+        // ignored too.
         let in_pod = spec.r#type == "kubernetes" && !spec.options.contains_key("kubeconfig");
         match build(spec, context) {
-            Err(error) if !own && !alone && !in_pod => reasons.push(error.to_string()),
+            Err(error) if !is_custom && !alone && !in_pod => reasons.push(error.to_string()),
             Ok(_) | Err(_) => return None,
         }
     }
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
-/// Pools whose machines have other GPUs than the type's name says.
-pub(crate) fn other_gpus(config: &Config) -> Vec<String> {
+/// Returns a warning for each pool whose machines have a different GPU model than the instance
+/// type's name suggests.
+pub(crate) fn gpu_model_mismatches(config: &Config) -> Vec<String> {
     let pools = config.fleet.pools.iter();
     let entries = pools.flat_map(|pool| pool.providers.iter().map(move |entry| (pool, entry)));
-    let told = entries.filter_map(|(pool, entry)| {
+    let warnings = entries.filter_map(|(pool, entry)| {
         let spec = config.fleet.providers.iter().find(|spec| spec.name == entry.name)?;
         let other = other_gpu(spec.r#type.parse().ok()?, wanted_type(pool, entry))?;
         Some(format!("pools.{}: {other}", pool.name))
     });
-    told.collect()
+    warnings.collect()
 }
 
-/// Types that the providers of the file do not know, as they say themselves.
-pub(crate) async fn unsold_types(config: &Config, invocation: &Invocation) -> Vec<String> {
+/// Queries the providers and returns a warning for each configured instance type that is not
+/// offered.
+pub(crate) async fn unavailable_types(config: &Config, invocation: &Invocation) -> Vec<String> {
     let context = context(config, invocation, Arc::new(|name| std::env::var(name).ok()));
-    let (mut problems, mut sold) = (Vec::new(), BTreeMap::new());
+    let (mut problems, mut offered) = (Vec::new(), BTreeMap::new());
     for spec in &config.fleet.providers {
         if spec.url.is_empty() {
             continue;
         }
-        match ask(spec, &context).await {
-            Ok(types) => drop(sold.insert(spec.name.as_str(), types)),
+        match list_instance_types(spec, &context).await {
+            Ok(types) => drop(offered.insert(spec.name.as_str(), types)),
             Err(reason) => problems.push(format!("providers.{}: {reason}", spec.name)),
         }
     }
     for pool in &config.fleet.pools {
         for entry in &pool.providers {
-            let Some(types) = sold.get(entry.name.as_str()) else { continue };
+            let Some(types) = offered.get(entry.name.as_str()) else { continue };
             let wanted = wanted_type(pool, entry);
             if !types.iter().any(|one| one.name == wanted) {
                 let names: Vec<_> = types.iter().map(|one| one.name.as_str()).collect();
                 problems.push(format!(
-                    "pools.{}: {} sells no `{wanted}`; it sells {}",
+                    "pools.{}: {} does not offer `{wanted}`; available types: {}",
                     pool.name,
                     entry.name,
                     names.join(", ")
@@ -98,11 +104,14 @@ pub(crate) async fn unsold_types(config: &Config, invocation: &Invocation) -> Ve
     problems
 }
 
-async fn ask(spec: &ProviderSpec, context: &BuildContext) -> Result<Vec<InstanceType>, String> {
+async fn list_instance_types(
+    spec: &ProviderSpec,
+    context: &BuildContext,
+) -> Result<Vec<InstanceType>, String> {
     let provider: Arc<dyn Provider> = build(spec, context).map_err(|error| error.to_string())?;
-    match context.clock.timeout(PATIENCE, provider.instance_types()).await {
+    match context.clock.timeout(LIST_TIMEOUT, provider.instance_types()).await {
         Ok(types) => types.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
+        Err(_) => Err(format!("no response within {} s", LIST_TIMEOUT.as_secs())),
     }
 }
 

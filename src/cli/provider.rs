@@ -7,11 +7,11 @@ use super::{failure::Failure, invocation::Invocation};
 /// `navarch provider ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ProviderCommand {
-    /// List what a provider rents out, where, at what price, and whether it has one now
+    /// List a provider's instance types with their locations, prices and availability
     Types(TypesArguments),
-    /// Try a provider's credentials and rights, without buying
+    /// Check a provider's credentials and permissions without launching anything
     Check {
-        /// As the configuration names it
+        /// Provider name from the configuration
         provider: String,
     },
 }
@@ -19,12 +19,12 @@ pub(crate) enum ProviderCommand {
 /// `navarch provider types NAME`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TypesArguments {
-    /// As the configuration names it
+    /// Provider name from the configuration
     provider: String,
-    /// Only machines with this GPU; a part of its name is enough
+    /// Only list types with this GPU model; matches any part of the name
     #[arg(long, value_name = "MODEL")]
     gpu: Option<String>,
-    /// Only machines with so many GPUs
+    /// Only list types with this number of GPUs
     #[arg(long, value_name = "N")]
     count: Option<u32>,
 }
@@ -48,7 +48,7 @@ async fn types(arguments: TypesArguments, invocation: &mut Invocation) -> Result
         let names = format!("{} {}", one.gpu_type, one.name).to_lowercase();
         names.contains(&gpu) && count.is_none_or(|count| one.gpu_count == count)
     });
-    invocation.printer.list(&types, "no such instance types")
+    invocation.printer.list(&types, "no matching instance types")
 }
 
 async fn check(provider: &str, invocation: &mut Invocation) -> Result<(), Failure> {

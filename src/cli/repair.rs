@@ -16,26 +16,26 @@ use super::{
 pub(crate) struct RepairArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// What to do; the node is drained first, and back in service afterwards
+    /// Repair action; the node is drained first and returned to service afterward
     #[arg(long, value_enum, group = "what")]
     action: Option<RepairChoice>,
-    /// Buy another machine and give this one back, like `--action replace`
+    /// Launch a replacement and terminate this instance (same as `--action replace`)
     #[arg(long, group = "what")]
     replace: bool,
-    /// Why; kept with the node and in the journal
+    /// Reason to record on the node and in the event log
     #[arg(long, default_value = "")]
     reason: String,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum RepairChoice {
-    /// Its agent resets all its GPUs.
+    /// Reset all of the node's GPUs.
     ResetGpu,
-    /// Its agent restarts the machine.
+    /// Reboot the machine.
     Reboot,
-    /// Its provider repairs the host.
+    /// Request a host repair from the provider.
     RepairHost,
-    /// Another machine takes its place.
+    /// Replace the instance with a new one.
     Replace,
 }
 
@@ -65,7 +65,7 @@ impl RepairArguments {
             match invocation.call::<RepairNode>(&what, request).await {
                 Ok(answer) => {
                     let next = match answer.next.as_str() {
-                        "" => format!("{action} is asked for"),
+                        "" => format!("{action} requested"),
                         next => next.to_owned(),
                     };
                     let text = format!("node {node_id}: {next}");

@@ -20,27 +20,30 @@ use super::{
 pub(crate) enum ReplicaCommand {
     /// List the replicas of the group
     List,
-    /// Admit a waiting replica
+    /// Add a replica that is waiting to join the group
     Add(AddArguments),
-    /// Remove a replica for good
+    /// Permanently remove a replica from the group
     Remove {
-        /// The replica, by id or name
+        /// Replica ID or name
         replica: String,
     },
-    /// Make a learner a voter
+    /// Promote a learner to a voter
     Promote {
-        /// The replica, by id or name
+        /// Replica ID or name
         replica: String,
     },
-    /// Hand leadership over
+    /// Transfer leadership to another replica
     TransferLeader {
-        /// To which replica, by id or name [default: the most up-to-date voter]
+        /// ID or name of the new leader [default: the most up-to-date voter]
         #[arg(long)]
         to: Option<String>,
     },
-    /// Show the level of the group, and what the next one waits for
+    /// Show or change the group's feature level
     #[command(
-        long_about = "Show the level of the group, and what the next one waits for.\n\nEach release has a level. What is new in it can be used once the group is at that level, which it is a day after the last replica was upgraded. Until then every replica can go back to the release before."
+        long_about = "Show or change the group's feature level.\n\nEach release has a feature level. A \
+             release's new features become available when the group reaches that level, which \
+             happens one day after the last replica is upgraded. Until then, any replica can be \
+             rolled back to the previous release."
     )]
     Level(LevelArguments),
 }
@@ -48,11 +51,11 @@ pub(crate) enum ReplicaCommand {
 /// `navarch replica add NAME ADDRESS`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AddArguments {
-    /// Its name, as its configuration says
+    /// Replica name, as set in its configuration
     name: String,
-    /// Its peer address, host:port
+    /// Peer address of the replica, as host:port
     address: String,
-    /// Make it a voter once it has caught up
+    /// Promote the replica to a voter once it has caught up
     #[arg(long)]
     voter: bool,
 }
@@ -78,22 +81,22 @@ impl ReplicaCommand {
     }
 }
 
-/// What the group says of its replicas; the leader is asked first, for it knows most.
+/// Lists the replicas. The leader is preferred, because only it knows every replica's progress.
 pub(crate) async fn list(invocation: &Invocation) -> Result<api::ListReplicasResponse, Failure> {
     let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
     let listed = fetch(&invocation.client()?, &options).await;
     listed.map_err(|error| Failure::from_call("list the replicas", &error))
 }
 
-/// Calls `ListReplicas`, and returns the leader's response if there is one to be had.
+/// Calls `ListReplicas`, and returns the leader's response if possible.
 pub(crate) async fn fetch(
     client: &Client,
     options: &CallOptions,
 ) -> Result<api::ListReplicasResponse, CallError> {
     let call = || client.call::<ListReplicas>(api::ListReplicasRequest {}, options);
     let mut group = call().await?.message;
-    // A follower answers by itself when the leader changes during the call. It can relay a second
-    // call to the new leader.
+    // A follower responds with its own view if the leader changes during the call. It can forward a
+    // second call to the new leader.
     if !options.stale && group.leader_id != 0 && group.answered_by != group.leader_id {
         group = call().await.map_or(group, |answer| answer.message);
     }
@@ -135,25 +138,26 @@ async fn transfer(to: Option<&str>, invocation: &mut Invocation) -> Result<(), F
         None => successor(&known),
     };
     let request = api::TransferLeaderRequest { to };
-    let answer = invocation.call::<TransferLeader>("hand leadership over", request).await?;
+    let answer = invocation.call::<TransferLeader>("transfer leadership", request).await?;
     let id = answer.leader_id;
     let leader = known.replicas.iter().find(|replica| replica.id == id);
     let name = leader.map_or_else(|| id.to_string(), |leader| leader.name.clone());
-    let text = format!("replica {name} leads");
+    let text = format!("replica {name} is the leader");
     let value = json!({ "leader_id": id });
     invocation.printer.result(&text, &id.to_string(), &value)
 }
 
-/// The most up-to-date voter beside the leader; 0 leaves the choice to the leader. A call that names a replica may
-/// be repeated after an answer was lost: leadership then moves once.
+/// Returns the ID of the most up-to-date voter other than the leader, or 0 to let the leader
+/// choose. Naming the target makes the transfer safe to retry after a lost response.
 fn successor(known: &api::ListReplicasResponse) -> u64 {
-    const HEARD_MS: u64 = 1_000;
+    const RECENT_CONTACT_MS: u64 = 1_000;
     if known.answered_by != known.leader_id {
         return 0;
     }
-    let heard = |one: &&api::ReplicaInfo| one.last_contact_ms.is_some_and(|ms| ms < HEARD_MS);
+    let is_responsive =
+        |one: &&api::ReplicaInfo| one.last_contact_ms.is_some_and(|ms| ms < RECENT_CONTACT_MS);
     let others = known.replicas.iter().filter(|one| one.voter && one.id != known.leader_id);
-    others.filter(heard).min_by_key(|one| (one.lag, one.id)).map_or(0, |one| one.id)
+    others.filter(is_responsive).min_by_key(|one| (one.lag, one.id)).map_or(0, |one| one.id)
 }
 
 fn changed(
@@ -162,18 +166,19 @@ fn changed(
     what: &str,
 ) -> Result<(), Failure> {
     let Some(replica) = replica else {
-        return Err(Failure::refused(format!("cannot {what}: the answer holds no replica")));
+        return Err(Failure::refused(format!("cannot {what}: the response contains no replica")));
     };
     let value: Value = message_value(api::ReplicaInfo::MESSAGE, &replica)?;
-    let text = format!("replica {} (id {}) is a {}", replica.name, replica.id, standing(&replica));
+    let text =
+        format!("replica {} (id {}) is a {}", replica.name, replica.id, membership(&replica));
     invocation.printer.result(&text, &replica.name, &value)
 }
 
-fn standing(replica: &api::ReplicaInfo) -> &'static str {
+fn membership(replica: &api::ReplicaInfo) -> &'static str {
     if replica.voter { "voter" } else { "learner" }
 }
 
-/// The id of a replica that is named by id or name.
+/// Resolves a replica name or ID to its ID.
 fn find(replica: &str, known: &[api::ReplicaInfo]) -> Result<u64, Failure> {
     let id: Option<u64> = replica.parse().ok();
     let named = known.iter().find(|known| known.name == replica);
@@ -183,6 +188,6 @@ fn find(replica: &str, known: &[api::ReplicaInfo]) -> Result<u64, Failure> {
     let names: Vec<_> =
         known.iter().map(|known| format!("{} ({})", known.name, known.id)).collect();
     let message =
-        format!("no replica has the name or id {replica}: there are {}", names.join(", "));
-    Err(Failure::new(FailureKind::NotFound, message).help("`navarch replica list` shows them"))
+        format!("no replica has the name or id {replica}; known replicas: {}", names.join(", "));
+    Err(Failure::new(FailureKind::NotFound, message).help("run `navarch replica list` for details"))
 }

@@ -14,13 +14,14 @@ use super::{
 /// `navarch server --config FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ServerArguments {
-    /// The configuration file
+    /// Path to the configuration file
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
-    /// Where this replica keeps its log and snapshots [default: cluster.data_dir of the file]
+    /// Directory for this replica's Raft log and snapshots [default: cluster.data_dir in the
+    /// configuration]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Form a new group: on one replica, at its first start
+    /// Create a new group; use on one replica, at its first start
     #[arg(long)]
     bootstrap: bool,
     #[command(flatten)]
@@ -29,15 +30,17 @@ pub(crate) struct ServerArguments {
 
 impl ServerArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        // Huge pages round the heap of each thread up, which costs an idle replica 50 MB. The allocator's own switch overrides this.
+        // Transparent huge pages round up each thread's heap, which costs an idle replica 50 MB.
+        // Setting `MIMALLOC_ALLOW_THP` overrides this.
         if std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
             && let Err(error) = rustix::thread::disable_transparent_huge_pages(true)
         {
-            tracing::debug!(%error, "transparent huge pages stay on");
+            tracing::debug!(%error, "cannot disable transparent huge pages");
         }
-        let mut options = Options::load(&self.config).map_err(Failure::wrong_file)?;
+        let mut options = Options::load(&self.config).map_err(Failure::invalid_file)?;
         apply::warn(&options.config);
-        // The library that keeps the log creates files of its own.
+        // The log storage library creates files itself, so the umask is needed to keep them
+        // private.
         umask(Mode::RWXG | Mode::RWXO);
         let stop = signals::stop_on_signal(&invocation.spawner)?;
         self.parent.watch(&stop, invocation)?;
@@ -45,6 +48,6 @@ impl ServerArguments {
         options.bootstrap = self.bootstrap;
         navarch_server::run(options, stop)
             .await
-            .map_err(|error| Failure::refused(format!("this replica cannot go on: {error}")))
+            .map_err(|error| Failure::refused(format!("this replica cannot continue: {error}")))
     }
 }

@@ -11,74 +11,75 @@ use secrecy::SecretString;
 use super::{context_file::ContextFile, duration, failure::Failure, output::Format};
 use crate::telemetry::LogFormat;
 
-/// Where a replica listens when nobody says otherwise.
+/// Default replica address.
 const DEFAULT_SERVER: &str = "localhost:50051";
 
-/// How long a call may take when nobody says otherwise.
+/// Default request timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The environment variable that holds the token.
+/// Environment variable that contains the client token.
 const TOKEN_VARIABLE: &str = "NAVARCH_AUTH_TOKEN";
 
-/// Bytes of a token's file at most.
+/// Maximum number of bytes read from a token file.
 const MAX_TOKEN: u64 = 4_096;
 
-/// Flags that every command takes.
+/// Flags accepted by every command.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Global options")]
 pub(crate) struct GlobalArguments {
-    /// Replicas to call, comma-separated [default: localhost:50051]
+    /// Comma-separated addresses of the replicas to connect to [default: localhost:50051]
     #[arg(short, long, global = true, env = "NAVARCH_SERVER", value_name = "HOST:PORT,...")]
     pub(crate) server: Option<String>,
-    /// The group to call, of those that the context file names [default: its current_context]
+    /// Context to use from the context file [default: current_context]
     #[arg(long, global = true, env = "NAVARCH_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
-    /// How data is written [default: table]
+    /// Output format [default: table]
     #[arg(short, long, global = true, value_enum)]
     pub(crate) output: Option<Format>,
-    /// Limit of a call, like 30s or 1m30s [default: 30s]
+    /// Request timeout, such as 30s or 1m30s [default: 30s]
     #[arg(long, global = true, value_parser = duration::parse_positive, value_name = "DURATION")]
     pub(crate) timeout: Option<Duration>,
-    /// Accept any certificate of a replica
+    /// Skip verification of the replicas' TLS certificates
     #[arg(long, global = true)]
     pub(crate) insecure: bool,
-    /// PEM file of the authorities that sign the replicas' certificates
+    /// PEM file with the CAs that sign the replicas' certificates
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) ca_file: Option<PathBuf>,
-    /// File with the token that names you; it wins over NAVARCH_AUTH_TOKEN
+    /// File that contains your token; takes precedence over NAVARCH_AUTH_TOKEN
     #[arg(long, global = true, env = "NAVARCH_TOKEN_FILE", value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
-    /// What is logged on stderr: error, warn, info, debug, trace, or a filter as RUST_LOG takes it
+    /// Level of the logs on stderr: error, warn, info, debug, trace, or a filter in RUST_LOG syntax
     #[arg(long, global = true, env = "RUST_LOG", value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
-    /// How logs are written
+    /// Log format
     #[arg(long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub(crate) log_format: LogFormat,
 }
 
-/// What flags, environment and context file say together.
+/// The effective settings, merged from flags, the environment and the context file.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// Replicas, `host:port` or URLs.
+    /// Replica addresses, as `host:port` or URLs.
     pub(crate) endpoints: Vec<String>,
-    /// Whether the person named them for this command, by flag or environment.
+    /// Whether the replica addresses came from a flag or an environment variable.
     pub(crate) server_given: bool,
     /// The bearer token.
     pub(crate) token: Option<SecretString>,
-    /// How data is written.
+    /// Output format.
     pub(crate) output: Format,
-    /// Limit of a call.
+    /// Request timeout.
     pub(crate) timeout: Duration,
-    /// Whether the person chose the limit.
+    /// Whether the timeout was set explicitly.
     pub(crate) timeout_given: bool,
-    /// Accept any certificate.
+    /// Whether to skip TLS certificate verification.
     pub(crate) insecure: bool,
-    /// PEM file of authorities.
+    /// PEM file with the trusted CAs.
     pub(crate) ca_file: Option<PathBuf>,
 }
 
 impl Settings {
-    /// Flags win over the environment, which wins over the context file. `variable` reads the environment.
+    /// Merges the settings. Flags override the environment, which overrides the context file.
+    /// `variable` reads an environment variable.
     pub(crate) fn resolve(
         arguments: &GlobalArguments,
         file: ContextFile,
@@ -100,7 +101,7 @@ impl Settings {
         };
         let from_file = file.timeout.as_deref().map(duration::parse_positive).transpose();
         let from_file = from_file.map_err(|reason| {
-            Failure::usage(format!("the context file's timeout is wrong: {reason}"))
+            Failure::usage(format!("the context file's timeout is invalid: {reason}"))
         })?;
         let timeout = arguments.timeout.or(from_file);
         Ok(Self {
@@ -116,7 +117,7 @@ impl Settings {
     }
 }
 
-/// The first line of a token's file.
+/// Reads the token from the first line of a file.
 fn read_token(path: &Path) -> Result<String, Failure> {
     let mut text = String::new();
     let read = File::open(path).and_then(|file| file.take(MAX_TOKEN).read_to_string(&mut text));
@@ -129,7 +130,7 @@ fn read_token(path: &Path) -> Result<String, Failure> {
     }
 }
 
-/// Parts of a comma-separated list; blanks around them and empty ones do not count.
+/// Splits a comma-separated list, trimming whitespace and dropping empty items.
 pub(crate) fn split(list: &str) -> Vec<String> {
     list.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect()
 }
@@ -150,9 +151,8 @@ mod tests {
         }
     }
 
-    /// Without it a command could go to another group than the person named.
     #[test]
-    fn flags_win_over_environment_over_file_over_default() {
+    fn settings_precedence_is_flag_then_environment_then_file_then_default() {
         let none = |_: &str| None;
         let bare =
             Settings::resolve(&GlobalArguments::default(), ContextFile::default(), none).unwrap();
@@ -180,9 +180,8 @@ mod tests {
         assert_eq!(flagged.token.unwrap().expose_secret(), "NAVARCH_AUTH_TOKEN");
     }
 
-    /// Without it calls would go out without a token and fail for a reason nobody understands.
     #[test]
-    fn a_token_variable_that_is_not_set_is_named() {
+    fn unset_token_variable_is_an_error_that_names_the_variable() {
         let failure = Settings::resolve(&GlobalArguments::default(), file(), |_| None).unwrap_err();
         assert!(failure.to_string().contains("FILE_TOKEN"), "{failure}");
     }

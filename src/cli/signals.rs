@@ -12,13 +12,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{failure::Failure, invocation::Invocation};
 
-/// How long a process whose parent is gone may take to stop.
+/// Time that a process is given to shut down after its parent exits.
 const ORPHAN_GRACE: Duration = Duration::from_secs(15);
 
-/// A token that SIGINT or SIGTERM cancels. A second one ends the process at once.
+/// Returns a token that is canceled on SIGINT or SIGTERM. A second signal exits the process
+/// immediately.
 pub(crate) fn stop_on_signal(spawner: &Arc<dyn Spawner>) -> Result<CancellationToken, Failure> {
     let listen = |kind| {
-        signal(kind).map_err(|error| Failure::refused(format!("cannot listen to signals: {error}")))
+        signal(kind)
+            .map_err(|error| Failure::refused(format!("cannot install signal handlers: {error}")))
     };
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
@@ -31,7 +33,7 @@ pub(crate) fn stop_on_signal(spawner: &Arc<dyn Spawner>) -> Result<CancellationT
                 _ = terminate.recv() => {}
             }
             if signals > 0 {
-                // What a shell reports for a process that SIGINT ended.
+                // Shells report exit code 130 for a process that was killed by SIGINT.
                 process::exit(130);
             }
             stopper.cancel();
@@ -40,18 +42,18 @@ pub(crate) fn stop_on_signal(spawner: &Arc<dyn Spawner>) -> Result<CancellationT
     Ok(stop)
 }
 
-/// The flag that ties a process to the one that started it.
+/// The flag that makes a child process exit with its parent.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct ParentArguments {
-    /// Stop when stdin ends, which happens when the process at its other end is gone
+    /// Exit when stdin is closed, which happens when the parent process exits
     #[arg(long, hide = true)]
     exit_with_parent: bool,
 }
 
 impl ParentArguments {
-    /// With the flag, cancels `stop` when stdin ends: the parent holds the other end of that pipe, and the
-    /// kernel closes it however the parent dies. A process that has not stopped a while later ends the hard
-    /// way.
+    /// If `--exit-with-parent` is set, cancels `stop` when stdin is closed. The parent holds the
+    /// other end of the pipe, and the kernel closes it however the parent dies. The process exits
+    /// forcibly if it is still running after `ORPHAN_GRACE`.
     pub(crate) fn watch(
         self,
         stop: &CancellationToken,
@@ -62,7 +64,7 @@ impl ParentArguments {
         }
         let orphaned = CancellationToken::new();
         let ended = orphaned.clone();
-        // A thread of its own: a read of stdin cannot be cancelled.
+        // Reading stdin cannot be canceled, so it runs on a dedicated thread.
         let watch = move || {
             let mut buffer = [0; 64];
             while matches!(io::stdin().read(&mut buffer), Ok(1..)) {}

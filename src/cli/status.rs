@@ -14,16 +14,16 @@ use super::{
     replica, signals,
 };
 
-/// Between two looks of `--watch`.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Refresh interval of `--watch`.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long a leader is waited for when the person does not say: this command is asked in trouble.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Default timeout for `status`. It is short because the command is often run during an outage.
+const DEFAULT_STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// `navarch status`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct StatusArguments {
-    /// Look again every second
+    /// Refresh the status every second
     #[arg(long, short)]
     watch: bool,
 }
@@ -34,12 +34,12 @@ impl StatusArguments {
         let mut options = invocation.call_options();
         options.prefer_leader = true;
         if !invocation.settings.timeout_given {
-            options.timeout = PATIENCE;
+            options.timeout = DEFAULT_STATUS_TIMEOUT;
         }
         if self.watch {
             return watch(&client, &options, invocation).await;
         }
-        match look(&client, &options).await {
+        match fetch_overview(&client, &options).await {
             Ok(overview) => {
                 print(&overview, invocation)?;
                 overview.require_majority()
@@ -49,8 +49,11 @@ impl StatusArguments {
     }
 }
 
-/// Reads what `status` shows.
-pub(crate) async fn look(client: &Client, options: &CallOptions) -> Result<Overview, Failure> {
+/// Fetches the fleet status and the replica list.
+pub(crate) async fn fetch_overview(
+    client: &Client,
+    options: &CallOptions,
+) -> Result<Overview, Failure> {
     let failed = |error| Failure::from_call("read the status", &error);
     let (fleet, replicas) = tokio::join!(
         client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), options),
@@ -59,7 +62,8 @@ pub(crate) async fn look(client: &Client, options: &CallOptions) -> Result<Overv
     Ok(Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? })
 }
 
-/// Without a leader: shows what some replica last knew, and answers why that is all.
+/// If no leader is available, prints a replica's possibly stale status. Returns the failure to
+/// report.
 async fn last_known(
     client: &Client,
     options: CallOptions,
@@ -70,10 +74,10 @@ async fn last_known(
         return failure;
     }
     let stale = CallOptions { stale: true, prefer_leader: false, ..options };
-    let Ok(overview) = look(client, &stale).await else {
+    let Ok(overview) = fetch_overview(client, &stale).await else {
         return failure;
     };
-    message("no leader answers; this is what a replica last knew:");
+    message("no leader is responding; showing a replica's last known status:");
     match print(&overview, invocation) {
         Ok(()) => failure,
         Err(unprinted) => unprinted,
@@ -87,11 +91,11 @@ async fn watch(
 ) -> Result<(), Failure> {
     let stop = signals::stop_on_signal(&invocation.spawner)?;
     while !stop.is_cancelled() {
-        let looked = tokio::select! {
-            looked = look(client, options) => looked,
+        let fetched = tokio::select! {
+            fetched = fetch_overview(client, options) => fetched,
             () = stop.cancelled() => break,
         };
-        match looked {
+        match fetched {
             Ok(overview) => print_again(&overview, invocation)?,
             Err(failure)
                 if matches!(failure.kind(), FailureKind::Unreachable | FailureKind::TimedOut) =>
@@ -101,7 +105,7 @@ async fn watch(
             Err(failure) => return Err(failure),
         }
         tokio::select! {
-            () = invocation.clock.sleep(LOOK_EVERY) => {}
+            () = invocation.clock.sleep(REFRESH_INTERVAL) => {}
             () = stop.cancelled() => {}
         }
     }
@@ -137,7 +141,7 @@ fn print_again(overview: &Overview, invocation: &mut Invocation) -> Result<(), F
     }
 }
 
-/// The fleet's status with the group beside it.
+/// Returns the fleet status as JSON, with the group's fields merged in.
 fn value(overview: &Overview) -> Result<Value, Failure> {
     let mut value = message_value("navarch.GetFleetStatusResponse", &overview.fleet)?;
     let group = message_value("navarch.ListReplicasResponse", &overview.group)?;
@@ -152,9 +156,11 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));
         object.insert("voters".to_owned(), json!(redundancy.voters()));
-        // Programs read this released field as a number. A follower receives no responses, so it counts only the leader.
-        let heard = redundancy.reachable().unwrap_or(usize::from(overview.group.leader_id != 0));
-        object.insert("voters_heard".to_owned(), json!(heard));
+        // Clients read this released field as a number. A follower cannot know which voters are
+        // reachable, so it counts only the leader.
+        let reachable_voters =
+            redundancy.reachable().unwrap_or(usize::from(overview.group.leader_id != 0));
+        object.insert("voters_heard".to_owned(), json!(reachable_voters));
         object.insert("quorum".to_owned(), json!(redundancy.needed()));
         object.insert("failure_tolerance".to_owned(), json!(tolerance));
     }

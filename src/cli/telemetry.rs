@@ -1,43 +1,44 @@
-//! Logs: where they go and how they look. Data belongs on stdout, so that logs are always on stderr.
+//! Logging setup. Logs always go to stderr, because stdout is reserved for data.
 
 use std::io::{self, IsTerminal as _};
 
 use clap::ValueEnum;
 use tracing_subscriber::{EnvFilter, fmt};
 
-/// How log lines are written.
+/// The output format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable text.
     #[default]
     Text,
-    /// One JSON object a line, for collectors.
+    /// One JSON object per line, for log collectors.
     Json,
 }
 
-/// What was asked for is no filter.
+/// An invalid log level or filter.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "`{given}` is no log level: {reason}; use error, warn, info, debug, trace, or target=level pairs"
+    "`{given}` is not a valid log level: {reason}; use error, warn, info, debug, trace, or \
+     target=level pairs"
 )]
 pub struct FilterError {
     given: String,
     reason: String,
 }
 
-/// Starts logging on stderr for the rest of the process. `level` is a level or a filter in the syntax of
-/// `RUST_LOG`. A second call changes nothing.
+/// Starts logging to stderr for the rest of the process. `level` is a level or a filter in
+/// `RUST_LOG` syntax. Later calls have no effect.
 ///
 /// # Errors
 ///
-/// If `level` is no filter.
+/// Fails if `level` is not a valid filter.
 pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
     let filter = EnvFilter::try_new(level)
         .map_err(|error| FilterError { given: level.to_owned(), reason: error.to_string() })?;
-    let colour = io::stderr().is_terminal()
+    let color = io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let builder = fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(colour);
-    // An error means that logging was started before, which is what the caller wants.
+    let builder = fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(color);
+    // The only possible error is that logging is already initialized, which is harmless.
     let _ = match format {
         LogFormat::Text => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
@@ -49,9 +50,8 @@ pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
 mod tests {
     use super::*;
 
-    /// Without it a mistyped level would silence a replica's log.
     #[test]
-    fn a_wrong_level_is_refused_with_its_text() {
+    fn invalid_log_level_error_quotes_the_input() {
         let error = start("navarch=loud", LogFormat::Text).unwrap_err();
         assert!(error.to_string().contains("navarch=loud"), "{error}");
     }

@@ -15,25 +15,25 @@ const COLUMNS: [Column; 4] = [
     Column::always("Host"),
     Column::always("Certificate"),
     Column::always("Key"),
-    Column::always("Authority"),
+    Column::always("CA"),
 ];
 
 /// `navarch tls ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum TlsCommand {
-    /// Make a certificate authority and one certificate a replica, for the peer port and the public one
+    /// Create a CA and one certificate per replica, for both the peer port and the public port
     Init(InitArguments),
 }
 
 /// `navarch tls init DIR --hosts ...`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct InitArguments {
-    /// Where the files go; an authority that is there already signs the new certificates
+    /// Output directory; if it already contains a CA, that CA signs the new certificates
     directory: PathBuf,
-    /// The replicas' hosts as the others reach them, comma-separated, without ports
+    /// Comma-separated host names or addresses of the replicas, without ports
     #[arg(long, value_delimiter = ',', required = true, value_name = "HOST,...")]
     hosts: Vec<String>,
-    /// For how long the certificates are valid, from yesterday on
+    /// Validity period of the certificates in days, starting from yesterday
     #[arg(long, default_value_t = 3_650)]
     days: u32,
 }
@@ -44,7 +44,7 @@ impl TlsCommand {
         let InitArguments { directory, hosts, days } = &arguments;
         let report = init_tls_for(directory, hosts, *days).map_err(|error| {
             let directory = arguments.directory.display();
-            let message = format!("cannot make certificates in {directory}: {error}");
+            let message = format!("cannot create certificates in {directory}: {error}");
             match error {
                 TlsInitError::NoHosts
                 | TlsInitError::BadHost { .. }
@@ -56,7 +56,7 @@ impl TlsCommand {
         })?;
         let join_key = arguments.directory.join(join_key::FILE);
         JoinKey::make(&join_key).map_err(|error| {
-            Failure::refused(format!("cannot make {}: {error}", join_key.display()))
+            Failure::refused(format!("cannot create {}: {error}", join_key.display()))
         })?;
         let rows: Vec<[String; 4]> = report
             .replicas
@@ -68,9 +68,10 @@ impl TlsCommand {
             .collect();
         print(&rows, invocation)?;
         message(
-            "name the files as cluster.tls.ca, cert and key in each replica's configuration; server.tls.cert and key may name \
-             the same ones, for clients that trust ca.pem; keep ca-key.pem offline; give all replicas the same join.key as \
-             cluster.join_key, by which they know the machines that they buy",
+            "set cluster.tls.ca, cert and key to these files in each replica's configuration; \
+             server.tls.cert and key can use the same files if clients trust ca.pem; keep \
+             ca-key.pem offline; set cluster.join_key to the same join.key on all replicas, \
+             which use it to authenticate the instances that they launch",
         );
         Ok(())
     }

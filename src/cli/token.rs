@@ -21,19 +21,19 @@ use super::{
 /// `navarch token ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum TokenCommand {
-    /// Make a token for a person or a program
+    /// Create a token for a user or an application
     Create(CreateArguments),
     /// List the tokens, without their secrets
     List,
-    /// Say who you are to the group, and what you may do
+    /// Show your identity and permissions
     Whoami,
-    /// Give a token another secret
+    /// Replace a token's secret
     Rotate(RotateArguments),
-    /// Admit nobody by a token any more
+    /// Revoke a token
     Revoke {
-        /// Whose
+        /// Token name
         name: String,
-        /// Why, for the journal
+        /// Reason to record in the event log
         #[arg(long, default_value = "")]
         reason: String,
     },
@@ -42,21 +42,22 @@ pub(crate) enum TokenCommand {
 /// `navarch token create NAME`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CreateArguments {
-    /// Whom the journal names
+    /// Token name, which the event log records as the actor
     name: String,
-    /// What it admits to
+    /// Role to grant
     #[arg(long, value_enum)]
     role: RoleChoice,
-    /// A pool that it admits to, instead of all; repeat for more
+    /// Restrict the token to this pool; may be repeated
     #[arg(long = "pool", value_name = "POOL")]
     pools: Vec<String>,
-    /// With --role join: the ids of the machines that may join with it, with `*` for any text [default: any]
+    /// With --role join: pattern for the node IDs that may join, where `*` matches any text
+    /// [default: any]
     #[arg(long, value_name = "PATTERN", default_value = "", hide_default_value = true)]
     nodes: String,
-    /// With --role join: how many machines may join with it [default: any number]
+    /// With --role join: maximum number of machines that may join [default: unlimited]
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     uses: u32,
-    /// When it ends, like 30d, or `never`
+    /// Lifetime of the token, such as 30d, or `never` to disable expiry
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = parse_lifetime)]
     expires: Lifetime,
     #[command(flatten)]
@@ -66,12 +67,13 @@ pub(crate) struct CreateArguments {
 /// `navarch token rotate NAME`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RotateArguments {
-    /// Whose
+    /// Token name
     name: String,
-    /// How long the old secret still admits
+    /// How long the old secret remains valid
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = duration::parse)]
     keep_old: Duration,
-    /// When it ends, like 30d, or `never` [default: it lives as long as it was to]
+    /// Lifetime of the token, such as 30d, or `never` to disable expiry [default: keep the token's
+    /// lifetime]
     #[arg(long, value_name = "DURATION", value_parser = parse_lifetime)]
     expires: Option<Lifetime>,
     #[command(flatten)]
@@ -80,7 +82,7 @@ pub(crate) struct RotateArguments {
 
 #[derive(Clone, Debug, Args)]
 struct SecretArguments {
-    /// The file that it is written to, for your eyes alone; without it the token is printed
+    /// Write the token to this new file, readable only by you, instead of printing it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
@@ -92,7 +94,7 @@ enum Lifetime {
 }
 
 impl Lifetime {
-    /// 0: for ever.
+    /// Returns the lifetime in milliseconds, or 0 if the token never expires.
     fn as_ms(self) -> u64 {
         match self {
             Self::Never => 0,
@@ -103,13 +105,13 @@ impl Lifetime {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum RoleChoice {
-    /// Reads.
+    /// Read-only access.
     Viewer,
-    /// Changes the fleet.
+    /// Can modify the fleet.
     Operator,
-    /// Changes the group and its tokens.
+    /// Can also manage the group and its tokens.
     Admin,
-    /// Registers new machines, whose agents then have secrets of their own.
+    /// Can register new machines, whose agents then use per-node secrets.
     Join,
 }
 
@@ -124,7 +126,7 @@ impl From<RoleChoice> for TokenRole {
     }
 }
 
-/// A secret that was made here; only its hash leaves this process.
+/// A locally generated token secret. Only its hash is sent to the control plane.
 struct Secret {
     id: String,
     secret: String,
@@ -169,10 +171,11 @@ impl TokenCommand {
 }
 
 async fn create(arguments: CreateArguments, invocation: &mut Invocation) -> Result<(), Failure> {
-    let CreateArguments { name, role, pools, nodes, uses, expires, secret: how } = arguments;
+    let CreateArguments { name, role, pools, nodes, uses, expires, secret: destination } =
+        arguments;
     let secret = Secret::new(None);
-    // Before anybody is admitted by it: a token that cannot be kept is of no use.
-    let file = how.open()?;
+    // The file is created first, so that no token is issued that cannot be saved.
+    let file = destination.open()?;
     let request = api::CreateTokenRequest {
         id: secret.id.clone(),
         name: name.clone(),
@@ -183,16 +186,21 @@ async fn create(arguments: CreateArguments, invocation: &mut Invocation) -> Resu
         nodes,
         uses,
     };
-    let made = invocation.call::<CreateToken>(&format!("make token {name}"), request).await;
-    let answer = how.kept(made, file, &secret)?;
+    let response = invocation.call::<CreateToken>(&format!("create token {name}"), request).await;
+    let answer = destination.save(response, file, &secret)?;
     let value = message_value("navarch.CreateTokenResponse", &answer)?;
-    how.tell(&format!("token {name} is made"), (&name, &secret), value, invocation)
+    destination.print_token(
+        &format!("token {name} is created"),
+        (&name, &secret),
+        value,
+        invocation,
+    )
 }
 
 async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Result<(), Failure> {
-    let RotateArguments { name, keep_old, expires, secret: how } = arguments;
-    let secret = Secret::new(known_id(&name, invocation).await?);
-    let file = how.open()?;
+    let RotateArguments { name, keep_old, expires, secret: destination } = arguments;
+    let secret = Secret::new(existing_id(&name, invocation).await?);
+    let file = destination.open()?;
     let request = api::RotateTokenRequest {
         name: name.clone(),
         secret_hash: secret.hash(),
@@ -200,14 +208,19 @@ async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Resu
         expires_in_ms: expires.map_or(0, Lifetime::as_ms),
         keep_lifetime: expires.is_none(),
     };
-    let made = invocation.call::<RotateToken>(&format!("change token {name}"), request).await;
-    let answer = how.kept(made, file, &secret)?;
+    let response = invocation.call::<RotateToken>(&format!("rotate token {name}"), request).await;
+    let answer = destination.save(response, file, &secret)?;
     let value = message_value("navarch.RotateTokenResponse", &answer)?;
-    how.tell(&format!("token {name} has another secret"), (&name, &secret), value, invocation)
+    destination.print_token(
+        &format!("token {name} has a new secret"),
+        (&name, &secret),
+        value,
+        invocation,
+    )
 }
 
 async fn who_am_i(invocation: &mut Invocation) -> Result<(), Failure> {
-    let caller = invocation.call::<WhoAmI>("ask who calls", api::WhoAmIRequest {}).await?;
+    let caller = invocation.call::<WhoAmI>("identify the caller", api::WhoAmIRequest {}).await?;
     let value = message_value("navarch.WhoAmIResponse", &caller)?;
     let role = match caller.role() {
         TokenRole::Unknown => "agent".to_owned(),
@@ -224,47 +237,49 @@ async fn who_am_i(invocation: &mut Invocation) -> Result<(), Failure> {
     invocation.printer.result(&text, &caller.actor, &value)
 }
 
-/// The public part of a token, which a change of its secret leaves as it is; none: there is no such token.
-async fn known_id(name: &str, invocation: &Invocation) -> Result<Option<String>, Failure> {
-    // Only an admin can list the tokens, and everybody can change their own.
-    let caller = invocation.call::<WhoAmI>("ask who calls", api::WhoAmIRequest {}).await?;
-    if let Some(own) = caller.token.filter(|token| token.name == name) {
-        return Ok(Some(own.id));
+/// Returns the token's public ID, which rotation preserves, or `None` if the token does not exist.
+async fn existing_id(name: &str, invocation: &Invocation) -> Result<Option<String>, Failure> {
+    // Only admins can list tokens, but any caller can rotate their own token.
+    let caller = invocation.call::<WhoAmI>("identify the caller", api::WhoAmIRequest {}).await?;
+    if let Some(caller_token) = caller.token.filter(|token| token.name == name) {
+        return Ok(Some(caller_token.id));
     }
     let listed = invocation.call::<ListTokens>("list the tokens", api::ListTokensRequest {});
     Ok(listed.await?.tokens.into_iter().find(|token| token.name == name).map(|token| token.id))
 }
 
 impl SecretArguments {
-    /// The file that the token goes to, which must not be there yet.
+    /// Creates the `--out` file, if one was requested. Fails if the file exists.
     fn open(&self) -> Result<Option<std::fs::File>, Failure> {
         let Some(path) = &self.out else { return Ok(None) };
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
         file.map(Some).map_err(|error| cannot_write(path, &error))
     }
 
-    /// Writes the token once the group knows it; a file without one is removed again.
-    fn kept<T>(
+    /// Writes the token to the `--out` file if the RPC succeeded, and otherwise removes the empty
+    /// file.
+    fn save<T>(
         &self,
-        made: Result<T, Failure>,
+        response: Result<T, Failure>,
         file: Option<std::fs::File>,
         secret: &Secret,
     ) -> Result<T, Failure> {
-        let (Some(path), Some(mut file)) = (&self.out, file) else { return made };
-        if made.is_err() {
+        let (Some(path), Some(mut file)) = (&self.out, file) else { return response };
+        if response.is_err() {
             let _ = std::fs::remove_file(path);
-            return made;
+            return response;
         }
         let written = writeln!(file, "{}", secret.text()).and_then(|()| file.sync_all());
         written.map_err(|error| {
             let known =
-                "the group knows the token already: `navarch token rotate` gives it a secret anew";
+                "the token already exists in the group; run `navarch token rotate` to generate a \
+                 new secret";
             cannot_write(path, &error).help(known)
         })?;
-        made
+        response
     }
 
-    fn tell(
+    fn print_token(
         &self,
         text: &str,
         (name, secret): (&str, &Secret),
@@ -277,7 +292,7 @@ impl SecretArguments {
                 invocation.printer.result(&format!("{text}: {path}"), name, &value)
             }
             None => {
-                message(&format!("{text}; it is shown this once"));
+                message(&format!("{text}; it will not be shown again"));
                 let value = serde_json::json!({ "token": secret.text() });
                 invocation.printer.result(&secret.text(), &secret.text(), &value)
             }

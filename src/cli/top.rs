@@ -22,27 +22,27 @@ const POOLS: [Column; 7] = [
     Column::always("Pool"),
     Column::always("Machines"),
     Column::always("Healthy"),
-    Column::always("An hour"),
+    Column::always("Cost per hour"),
     Column::always("This month"),
-    Column::always("Why"),
+    Column::always("Reason"),
     Column::wide("Held"),
 ];
 const NODES: [Column; 4] = [
     Column::always("Node"),
     Column::always("Pool"),
     Column::always("Status"),
-    Column::always("Why"),
+    Column::always("Reason"),
 ];
-/// Nodes that are named at most.
-const MOST_NODES: usize = 15;
+/// Maximum number of nodes to list.
+const MAX_NODES: usize = 15;
 
 /// `navarch top`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TopArguments {
-    /// Between two looks
+    /// Refresh interval
     #[arg(long, default_value = "2s", value_parser = duration::parse_positive)]
     every: Duration,
-    /// Look once
+    /// Print once and exit
     #[arg(long)]
     once: bool,
 }
@@ -53,17 +53,19 @@ impl TopArguments {
         let stop = signals::stop_on_signal(&invocation.spawner)?;
         let is_terminal = invocation.printer.screen().width.is_some();
         while !stop.is_cancelled() {
-            let looked = tokio::select! {
-                looked = look(&client, invocation) => looked,
+            let fetched = tokio::select! {
+                fetched = render_screen(&client, invocation) => fetched,
                 () = stop.cancelled() => break,
             };
-            match looked {
+            match fetched {
                 Ok(text) if is_terminal && !self.once => {
                     invocation.printer.line(&format!("{CLEAR}{text}"))?;
                 }
                 Ok(text) => invocation.printer.line(&text)?,
-                // It comes back.
-                Err(failure) if !self.once && is_passing(&failure) => message(&failure.to_string()),
+                // Transient errors are printed, and the next refresh retries.
+                Err(failure) if !self.once && is_transient(&failure) => {
+                    message(&failure.to_string())
+                }
                 Err(failure) => return Err(failure),
             }
             if self.once || !is_terminal {
@@ -78,12 +80,12 @@ impl TopArguments {
     }
 }
 
-fn is_passing(failure: &Failure) -> bool {
+fn is_transient(failure: &Failure) -> bool {
     matches!(failure.kind(), FailureKind::Unreachable | FailureKind::TimedOut)
 }
 
-async fn look(client: &Client, invocation: &Invocation) -> Result<String, Failure> {
-    const WHAT: &str = "look at the fleet";
+async fn render_screen(client: &Client, invocation: &Invocation) -> Result<String, Failure> {
+    const WHAT: &str = "read the fleet status";
     let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
     let group = async {
         replica::fetch(client, &options).await.map_err(|error| Failure::from_call(WHAT, &error))
@@ -109,10 +111,10 @@ async fn look(client: &Client, invocation: &Invocation) -> Result<String, Failur
             pool.held_reason.as_str().into(),
         ]
     };
-    let is_sick = |node: &&api::NodeInfo| {
+    let is_inactive = |node: &&api::NodeInfo| {
         !matches!(node.status(), api::NodeStatus::Active | api::NodeStatus::Terminated)
     };
-    let sick: Vec<_> = nodes.nodes.iter().filter(is_sick).collect();
+    let inactive: Vec<_> = nodes.nodes.iter().filter(is_inactive).collect();
     let node = |node: &&api::NodeInfo| -> Vec<Cell> {
         let status = super::choices::short(node.status().as_str_name(), "NODE_STATUS");
         vec![
@@ -125,16 +127,16 @@ async fn look(client: &Client, invocation: &Invocation) -> Result<String, Failur
     let total = costs.total.unwrap_or_default();
     let rows: Vec<_> = pools.pools.iter().map(pool).collect();
     let mut text = format!(
-        "{} machines, {} an hour, {} this month; {} nodes are not active\n{}\n\n{}",
+        "{} machines, {} per hour, {} this month; {} nodes are not active\n{}\n\n{}",
         total.machines,
         dollars(total.dollars_an_hour.unwrap_or_default()),
         dollars(total.dollars),
-        sick.len(),
+        inactive.len(),
         render_pairs(&[("Redundancy", redundancy_line(&group))], screen),
         render(&POOLS, &rows, false, screen)
     );
-    if !sick.is_empty() {
-        let rows: Vec<_> = sick.iter().take(MOST_NODES).map(node).collect();
+    if !inactive.is_empty() {
+        let rows: Vec<_> = inactive.iter().take(MAX_NODES).map(node).collect();
         text = format!("{text}\n\n{}", render(&NODES, &rows, false, screen));
     }
     Ok(text)

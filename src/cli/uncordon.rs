@@ -9,7 +9,7 @@ use super::{
     failure::Failure,
     get,
     invocation::Invocation,
-    issue::{Order, send_all},
+    issue::{CommandRequest, send_all},
     node_selection::NodeSelection,
     output::{Format, message, message_value, one_line_of},
 };
@@ -19,10 +19,11 @@ use super::{
 pub(crate) struct UncordonArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// Clear all unhealthy verdicts that stand by this rule or check, with --pool only those of its nodes; cordons stay
+    /// Clear all unhealthy verdicts from this rule or check, limited to one pool with --pool;
+    /// cordons are not removed
     #[arg(long, value_name = "NAME", requires = "reason", conflicts_with_all = ["node_ids", "labels"])]
     rule: Option<String>,
-    /// Why; kept with the node and in the journal
+    /// Reason to record on the node and in the event log
     #[arg(long)]
     reason: Option<String>,
 }
@@ -34,19 +35,21 @@ impl UncordonArguments {
             let pool = nodes.pool.unwrap_or_default();
             return clear((rule, pool), reason.unwrap_or_default(), invocation).await;
         }
-        // A verdict is cleared for a node that somebody has looked at, not for all of a pool.
+        // Selection by pool or label skips unhealthy nodes, because an operator should inspect each
+        // node before clearing its verdict.
         let is_cordoned =
             |node: &api::NodeInfo| node.status() == api::NodeStatus::Cordoned && !node.spare;
         let mut before = BTreeMap::new();
-        let mut orders = Vec::new();
+        let mut requests = Vec::new();
         for node in nodes.resolve(invocation, is_cordoned).await? {
             before.insert(node.clone(), get::fetch(invocation, &node).await?);
-            let order = Order::new(&node, CommandTypeChoice::Uncordon, reason.clone());
-            orders.push((order, String::new()));
+            let request = CommandRequest::new(&node, CommandTypeChoice::Uncordon, reason.clone());
+            requests.push((request, String::new()));
         }
-        // There is no prompt: a script that is started from a terminal would wait for the answer.
-        let count = orders.len();
-        let (mut done, failures) = send_all(orders, invocation).await?;
+        // There is no confirmation prompt, because it would block a script that was started from a
+        // terminal.
+        let count = requests.len();
+        let (mut done, failures) = send_all(requests, invocation).await?;
         let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
         for line in &mut done {
             let after = get::fetch(invocation, &line.name).await.ok();
@@ -62,7 +65,7 @@ impl UncordonArguments {
     }
 }
 
-/// Describes the node after the uncordon, which does not always make it take work.
+/// Describes the node's state after the uncordon, which does not always make the node schedulable.
 fn outcome(after: Option<&api::NodeInfo>) -> String {
     let Some(node) = after else { return "is uncordoned".to_owned() };
     let obstacle = match node.status() {
@@ -79,7 +82,8 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
     format!("is uncordoned, but {obstacle}")
 }
 
-/// Names the faults that the node had before the uncordon; empty if it had none.
+/// Describes the faults that the node had before the uncordon, or returns an empty string if it had
+/// none.
 fn overridden(before: &api::NodeInfo) -> String {
     const CLEARED: &str = "; its unhealthy verdict is cleared";
     if !before.unhealthy_reasons.is_empty() {
@@ -108,7 +112,7 @@ async fn clear(
     let answer = invocation.call::<ClearRuleVerdicts>(&what, request).await?;
     let mut text = format!("{} verdicts of rule {rule} are cleared", answer.cleared);
     if answer.remaining > 0 {
-        text += &format!("; {} are left, call again for them", answer.remaining);
+        text += &format!("; {} remain, run the command again to clear them", answer.remaining);
     }
     let value = message_value("navarch.ClearRuleVerdictsResponse", &answer)?;
     invocation.printer.result(&text, &rule, &value)
@@ -123,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn verdict_of_a_draining_node_is_named_after_a_healthy_report() {
+    fn uncordon_lists_verdicts_of_draining_node_that_reports_healthy() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Healthy);
         assert_eq!(overridden(&before), "");
         before.unhealthy_reasons = vec!["XID 79".to_owned(), "XID 48".to_owned()];
@@ -131,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn rule_is_named_if_the_replica_reports_no_reasons() {
+    fn uncordon_names_the_rule_if_replica_reports_no_reasons() {
         let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Unhealthy);
         before.health_rule = "fatal-xid".to_owned();
         assert_eq!(overridden(&before), "; its unhealthy verdict is cleared: fatal-xid");
     }
 
     #[test]
-    fn lost_node_has_no_verdict_to_clear_and_takes_no_work() {
+    fn uncordon_of_lost_node_reports_missing_heartbeats_and_no_verdict() {
         let mut lost = node(api::NodeStatus::Unhealthy, api::HealthStatus::Unhealthy);
         lost.lost = true;
         assert_eq!(overridden(&lost), "");
@@ -146,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn node_that_the_scheduler_holds_is_not_said_to_take_work() {
+    fn uncordon_reports_node_still_cordoned_in_scheduler() {
         let mut after = node(api::NodeStatus::Active, api::HealthStatus::Healthy);
         assert_eq!(outcome(Some(&after)), "takes work again");
         after.cordoned_in_scheduler = "new cables".to_owned();

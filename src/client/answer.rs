@@ -1,20 +1,20 @@
 use std::sync::Arc;
 
-/// A response with what the replica said about itself.
+/// A response message together with the responding replica's metadata.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Answer<T> {
     /// The response message.
     pub message: T,
-    /// The log index that the answer reflects (`navarch-applied-index`).
+    /// The log index that the response reflects (`navarch-applied-index`).
     pub applied_index: Option<u64>,
-    /// Public address of the leader as the replica knows it (`navarch-leader`).
+    /// The leader's public address, as reported by the replica (`navarch-leader`).
     pub leader: Option<Arc<str>>,
-    /// The replica that answered, `host:port`.
+    /// The `host:port` of the replica that responded.
     pub endpoint: Arc<str>,
 }
 
 impl<T> Answer<T> {
-    /// The same answer around another message.
+    /// Transforms the message and keeps the metadata.
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Answer<U> {
         Answer {
             message: change(self.message),

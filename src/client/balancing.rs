@@ -22,20 +22,20 @@ use super::{
 const WATCH_EVENTS: Method = Method {
     path: "/navarch.OperatorService/WatchEvents",
     writes: false,
-    patient: false,
+    long_running: false,
     streaming: true,
 };
 
 const SAVE_SNAPSHOT: Method = Method {
     path: "/navarch.ReplicaService/SaveSnapshot",
     writes: false,
-    // A large state is written to disk before the first byte of an answer.
-    patient: true,
+    // The replica writes a large snapshot to disk before it sends the first byte.
+    long_running: true,
     streaming: true,
 };
 
-/// A client of the whole group: it asks one replica after the other until one answers or the time is up.
-/// Cheap to clone; clones share connections. Connections open when they are first needed.
+/// A client for the whole group. It tries one replica after another until one responds or the
+/// deadline passes. Clones are cheap and share connections, which are opened on first use.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -43,13 +43,12 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client of the replicas at `endpoints`, each `host:port`, `host`, `http://host:port` or
-    /// `https://host:port`; the port is 50051 unless said.
+    /// Creates a client for the replicas at `endpoints`. Each is `host:port`, `host`,
+    /// `http://host:port` or `https://host:port`. The default port is 50051.
     ///
     /// # Errors
-    ///
-    /// An endpoint, the token or the file of authorities cannot be used. Whether a replica is there shows
-    /// with the first call.
+    /// Fails if an endpoint, the token or the CA file is invalid. No connection is attempted until
+    /// the first call.
     pub fn new(endpoints: &[String], options: ClientOptions) -> Result<Self, ClientError> {
         let addresses = addresses(endpoints, options.ca_file.is_some())?;
         let tls = match addresses.iter().find(|address| address.tls) {
@@ -59,7 +58,7 @@ impl Client {
         let authorization = options.token.as_ref().map(metadata::bearer).transpose()?;
         let names: Vec<_> = addresses.iter().map(|address| &*address.name).collect();
         let endpoints = names.join(",");
-        let begun = (options.clock.now(), options.balance.suspicion());
+        let begun = (options.clock.now(), options.balance.failure_cooldown());
         let replicas = addresses
             .into_iter()
             .map(|address| Replica::new(address, options.connections_per_replica, begun))
@@ -81,29 +80,28 @@ impl Client {
         Ok(Self { inner: Arc::new(inner), authorization })
     }
 
-    /// A client that shares the connections of this one and calls with another token.
+    /// Returns a client that shares this client's connections but uses another token.
     ///
     /// # Errors
-    ///
-    /// The token cannot travel in a header.
+    /// Fails if the token is not a valid header value.
     pub fn with_token(&self, token: &SecretString) -> Result<Self, ClientError> {
         let authorization = Some(metadata::bearer(token)?);
         Ok(Self { inner: Arc::clone(&self.inner), authorization })
     }
 
-    /// Calls a method: `client.call::<rpc::GetNode>(request, &CallOptions::default())`.
+    /// Calls a unary method: `client.call::<rpc::GetNode>(request, &CallOptions::default())`. A
+    /// write whose response was lost is retried with the same request ID, so it takes effect once.
     ///
     /// # Errors
-    ///
-    /// A replica refused, or none answered in time; [`CallError::failure`] tells the kinds apart. A write
-    /// whose answer was lost is repeated under the same request id, so it takes effect once.
+    /// Fails if a replica rejects the call or none responds in time. [`CallError::failure`]
+    /// classifies the error.
     pub async fn call<R: Rpc>(
         &self,
         request: R::Request,
         options: &CallOptions,
     ) -> Result<Answer<R::Response>, CallError> {
         let method =
-            Method { path: R::PATH, writes: R::WRITES, patient: R::PATIENT, streaming: false };
+            Method { path: R::PATH, writes: R::WRITES, long_running: R::PATIENT, streaming: false };
         let body = framed(&request)?;
         let (index, reply) =
             Call::new((&self.inner, self.authorization.as_ref()), method, options)?
@@ -121,11 +119,11 @@ impl Client {
         })
     }
 
-    /// Follows the journal on any replica. When the stream breaks, begin again after the last index seen.
+    /// Streams the event log from any replica. If the stream breaks, call this again with the last
+    /// index received.
     ///
     /// # Errors
-    ///
-    /// As [`Client::call`], until the stream has begun.
+    /// Fails like [`Client::call`] if the stream cannot be started.
     pub async fn watch_events(
         &self,
         request: api::WatchEventsRequest,
@@ -133,11 +131,10 @@ impl Client {
         self.stream(WATCH_EVENTS, &request, &CallOptions::default()).await
     }
 
-    /// Takes a snapshot from any replica, as the pieces of a file.
+    /// Streams a snapshot file, in chunks, from any replica.
     ///
     /// # Errors
-    ///
-    /// As [`Client::call`], until the stream has begun.
+    /// Fails like [`Client::call`] if the stream cannot be started.
     pub async fn save_snapshot(
         &self,
         request: api::SaveSnapshotRequest,
@@ -169,13 +166,14 @@ impl Client {
         Ok(Streaming::new_response(decoder, reply.body, status, None, limit))
     }
 
-    /// The replicas of this client, `host:port`, in the order they were given.
+    /// Returns the `host:port` of each configured replica, in the configured order.
     pub fn endpoints(&self) -> Vec<Arc<str>> {
         let replicas = self.inner.picker.replicas();
         replicas.iter().map(|replica| Arc::clone(&replica.address.name)).collect()
     }
 
-    /// The replica that is believed to lead, `host:port`; none before an answer named one of this client's.
+    /// Returns the `host:port` of the presumed leader, or `None` if no response has named a
+    /// configured replica as leader.
     pub fn leader_hint(&self) -> Option<Arc<str>> {
         self.inner.picker.leader().map(|index| self.endpoint(index))
     }
@@ -184,7 +182,7 @@ impl Client {
         Arc::clone(&self.inner.picker.replicas()[index].address.name)
     }
 
-    /// `name` without a new allocation where it is one of this client's replicas.
+    /// Returns `name` as a shared string, reusing the allocation if it names a configured replica.
     fn shared_name(&self, name: &str) -> Arc<str> {
         let replicas = self.inner.picker.replicas();
         let known = replicas.iter().find(|replica| *replica.address.name == *name);

@@ -16,20 +16,22 @@ use super::{
     shared::Inner,
 };
 
-/// How much longer than a try's limit its answer is waited for: a replica that gives up at the limit can say so.
+/// Extra wait after an attempt's timeout, so that a replica that times out too can still return its
+/// error.
 const GRACE: Duration = Duration::from_millis(100);
 
-/// What the call loop needs to know of a method.
+/// The properties of an RPC method that the retry loop needs.
 #[derive(Clone, Copy)]
 pub(super) struct Method {
     pub(super) path: &'static str,
     pub(super) writes: bool,
-    pub(super) patient: bool,
-    /// The answer is a stream: the limits end with its head, and the replica is told none.
+    pub(super) long_running: bool,
+    /// Whether the response is a stream. If so, timeouts cover only the response headers, and no
+    /// `grpc-timeout` is sent.
     pub(super) streaming: bool,
 }
 
-/// A call under way: which replicas were asked, and what came of it.
+/// The retry state of one call: the replicas tried so far and their errors.
 pub(super) struct Call<'a> {
     inner: &'a Inner,
     authorization: Option<&'a HeaderValue>,
@@ -42,11 +44,11 @@ pub(super) struct Call<'a> {
     backoff: Backoff,
     rounds: u32,
     attempts: u32,
-    /// Whether a replica may have carried the call out although its answer is lost.
+    /// Whether a replica may have executed the call even though no response arrived.
     unknown: bool,
-    /// Whether any replica could be connected to.
+    /// Whether any attempt obtained a connection.
     connected: bool,
-    /// Replicas whose certificate is not accepted.
+    /// Replicas that failed permanently because of an untrusted certificate or a TLS mismatch.
     untrusted: BTreeSet<usize>,
     last: Option<(usize, TryError)>,
 }
@@ -87,8 +89,8 @@ impl<'a> Call<'a> {
         })
     }
 
-    /// Asks one replica after the other until one gives an answer that another would not better. The answer
-    /// comes with the index of its replica.
+    /// Tries one replica after another until one returns a success or a non-retryable error.
+    /// Returns the replica's index and its reply.
     pub(super) async fn run<B, F>(
         mut self,
         exchange: impl Fn(Connection, Request<()>) -> F,
@@ -121,16 +123,16 @@ impl<'a> Call<'a> {
         F: Future<Output = Result<Reply<B>, TryError>>,
     {
         let dialler = &self.inner.dialler;
-        let limit = if self.method.patient {
+        let limit = if self.method.long_running {
             self.deadline
         } else {
-            self.deadline.min(now + self.patience())
+            self.deadline.min(now + self.attempt_timeout())
         };
         let replica = &self.inner.picker.replicas()[index];
         let mut used = None;
         let work = async {
             let connection = replica.connection(dialler).await?;
-            used = Some(connection.witness(now));
+            used = Some(connection.activity_probe(now));
             let timeout = limit.since(dialler.clock.now());
             let metadata = Metadata {
                 authorization: self.authorization,
@@ -147,24 +149,24 @@ impl<'a> Call<'a> {
         self.connected |= used.is_some();
         match (result, used) {
             (Ok(result), _) => result,
-            (Err(_), None) => Err(TryError::Connect("no connection in time".into())),
-            (Err(_), Some(witness)) => {
-                // The next call has to know whether the replica is slow or gone.
-                if !self.method.patient {
-                    witness.ping_if_silent();
+            (Err(_), None) => Err(TryError::Connect("connection timed out".into())),
+            (Err(_), Some(activity_probe)) => {
+                // Send a ping, so that the next call knows whether the replica is slow or down.
+                if !self.method.long_running {
+                    activity_probe.ping_if_silent();
                 }
                 Err(TryError::Silent)
             }
         }
     }
 
-    /// The limit of one try. It doubles with each round: work that takes longer than one limit would otherwise
-    /// be begun for ever and never finished.
-    fn patience(&self) -> Duration {
+    /// Returns the timeout for one attempt. It doubles each round, so that a slow request can
+    /// eventually finish.
+    fn attempt_timeout(&self) -> Duration {
         self.options.attempt_timeout.saturating_mul(1 << self.rounds.min(8))
     }
 
-    /// Tells an answer that stands from one that another replica, or another moment, may better.
+    /// Records the reply's leader hint, and converts a retryable reply into an error.
     fn accept<B>(&self, index: usize, reply: Reply<B>) -> Result<Reply<B>, TryError> {
         let hint = metadata::leader(&reply.headers).or_else(|| {
             let status = reply.refusal.as_ref()?;
@@ -176,16 +178,17 @@ impl<'a> Call<'a> {
         match &reply.refusal {
             Some(status) if status.code() == Code::Unavailable => {
                 let message = status.message().into();
-                return Err(match may_have_been_carried_out(status) {
+                return Err(match may_have_been_executed(status) {
                     true => TryError::Unsure(message),
                     false => TryError::Unavailable(message),
                 });
             }
-            // Some gRPC servers say `cancelled` when the limit of the try ended the call (tonic's does).
+            // Some gRPC servers, including tonic, return `cancelled` when the attempt's timeout
+            // expires.
             Some(status) if matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled) => {
                 return Err(TryError::Silent);
             }
-            // While a group is upgraded, some of its replicas know a method that others do not.
+            // During a rolling upgrade, another replica may implement the method.
             Some(status) if status.code() == Code::Unimplemented && self.rounds == 0 => {
                 return Err(TryError::Unavailable(status.message().into()));
             }
@@ -195,14 +198,14 @@ impl<'a> Call<'a> {
         Ok(reply)
     }
 
-    /// Notes a failed try; an error when the call is over.
+    /// Records a failed attempt. Returns an error if the call should not be retried.
     fn failed(&mut self, index: usize, error: TryError) -> Result<(), CallError> {
         let now = self.inner.dialler.clock.now();
         tracing::debug!(
             replica = %self.inner.picker.replicas()[index].address.name,
             path = self.method.path,
             %error,
-            "try failed"
+            "attempt failed"
         );
         self.inner.picker.replicas()[index].failed(now);
         self.inner.picker.not_leader(index);
@@ -216,7 +219,7 @@ impl<'a> Call<'a> {
         let hopeless = self.untrusted.len() == self.inner.picker.replicas().len()
             || !self.connected && self.inner.unreachable_after.is_some_and(|limit| waited >= limit);
         if hopeless || now >= self.deadline || self.attempts >= self.options.tries {
-            return Err(self.give_up(waited));
+            return Err(self.final_error(waited));
         }
         Ok(())
     }
@@ -228,12 +231,12 @@ impl<'a> Call<'a> {
         clock.sleep_until(self.deadline.min(clock.now() + pause)).await;
         let now = clock.now();
         if now >= self.deadline {
-            return Err(self.give_up(now.since(self.started)));
+            return Err(self.final_error(now.since(self.started)));
         }
         Ok(())
     }
 
-    fn give_up(&mut self, waited: Duration) -> CallError {
+    fn final_error(&mut self, waited: Duration) -> CallError {
         let endpoints = self.inner.endpoints.clone();
         let attempts = self.attempts;
         let repeat_as = self
@@ -242,11 +245,11 @@ impl<'a> Call<'a> {
             .filter(|_| self.unknown && self.method.writes)
             .and_then(|id| id.to_str().ok().map(str::to_owned));
         let last = self.last.take();
-        let last_words = match &last {
+        let last_error = match &last {
             Some((index, error)) => {
                 format!("{}: {error}", self.inner.picker.replicas()[*index].address.name)
             }
-            None => "no try was made".to_owned(),
+            None => "no attempt was made".to_owned(),
         };
         match last {
             Some((
@@ -257,17 +260,18 @@ impl<'a> Call<'a> {
                 | TryError::Unavailable(_)
                 | TryError::Unsure(_),
             )) => {
-                CallError::Unreachable { waited, endpoints, attempts, last: last_words, repeat_as }
+                CallError::Unreachable { waited, endpoints, attempts, last: last_error, repeat_as }
             }
             Some((_, TryError::Broken(_) | TryError::Silent)) | None => {
-                CallError::TimedOut { waited, endpoints, attempts, last: last_words, repeat_as }
+                CallError::TimedOut { waited, endpoints, attempts, last: last_error, repeat_as }
             }
         }
     }
 }
 
-/// Whether a replica that found no leader in time had one that it handed the call to.
-fn may_have_been_carried_out(status: &Status) -> bool {
+/// Returns whether an `unavailable` status indicates that the call was forwarded to a leader and
+/// may have been executed.
+fn may_have_been_executed(status: &Status) -> bool {
     let info = status.get_details_error_info();
     info.is_some_and(|info| info.metadata.get("effect").is_some_and(|effect| effect == "unknown"))
 }

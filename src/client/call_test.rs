@@ -1,4 +1,5 @@
-//! What a call that timed out does to its connection, with an agent's patience and a clock that does not wait.
+//! Tests of how a timed-out call affects its connection. They use an agent's keepalive and a fake
+//! clock.
 
 use std::{
     io,
@@ -22,12 +23,12 @@ use crate::{CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A replica that answers no call. It answers pings until it is frozen.
+/// A replica that never responds to calls, but responds to pings until it is frozen.
 #[derive(Debug)]
 struct SlowReplica {
     clock: Clock,
-    /// How long connecting takes.
-    distance: Duration,
+    /// Time needed to establish a connection.
+    latency: Duration,
     connections: AtomicUsize,
     frozen: CancellationToken,
 }
@@ -49,31 +50,31 @@ impl Network for SlowReplica {
             }
             future::pending::<()>().await;
         });
-        let (clock, distance) = (self.clock.clone(), self.distance);
+        let (clock, latency) = (self.clock.clone(), self.latency);
         Box::pin(async move {
-            clock.sleep(distance).await;
+            clock.sleep(latency).await;
             Ok(Stream::Other(Box::new(near)))
         })
     }
 }
 
-struct World {
+struct Fixture {
     time: Arc<FakeClock>,
     replica: Arc<SlowReplica>,
     client: Client,
 }
 
-impl World {
+impl Fixture {
     fn new() -> Self {
-        Self::at_a_distance(Duration::ZERO)
+        Self::with_latency(Duration::ZERO)
     }
 
-    fn at_a_distance(distance: Duration) -> Self {
+    fn with_latency(latency: Duration) -> Self {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let replica = Arc::new(SlowReplica {
             clock: clock.clone(),
-            distance,
+            latency,
             connections: AtomicUsize::new(0),
             frozen: CancellationToken::new(),
         });
@@ -85,12 +86,13 @@ impl World {
         Self { time, replica, client: Client::new(&["replica:1".to_owned()], options).unwrap() }
     }
 
-    /// Makes a call that times out after `limit`; how many connections were opened so far.
+    /// Makes a call that times out after `limit`, and returns the number of connections opened so
+    /// far.
     async fn time_out(&self, limit: Duration) -> usize {
         let options = CallOptions::within(limit);
         let call = self.client.call::<Heartbeat>(HeartbeatRequest::default(), &options);
         let time = async {
-            // Ten steps until the limit, and one more for the ping.
+            // Advance ten steps to reach the timeout, and one more for the ping.
             for _ in 0..11 {
                 for _ in 0..20 {
                     tokio::task::yield_now().await;
@@ -105,43 +107,46 @@ impl World {
     }
 }
 
-/// Without it calls with little time left would each begin to connect and give up, and a fleet could never return.
+/// Otherwise, calls with short timeouts could never finish connecting to a distant replica.
 #[tokio::test]
-async fn a_dial_outlives_the_call_that_began_it() {
-    let world = World::at_a_distance(SECOND / 2);
+async fn connection_attempt_continues_after_its_call_times_out() {
+    let fixture = Fixture::with_latency(SECOND / 2);
     for _ in 0..20 {
-        assert_eq!(world.time_out(SECOND / 10).await, 1);
+        assert_eq!(fixture.time_out(SECOND / 10).await, 1);
     }
 }
 
-/// Without it each heartbeat that an overloaded replica is late for would cost it a new handshake as well.
+/// Reconnecting would add handshake load to a replica that is already overloaded.
 #[tokio::test]
-async fn a_slow_replica_keeps_its_connection() {
-    let world = World::new();
+async fn slow_replica_keeps_its_connection() {
+    let fixture = Fixture::new();
     for _ in 0..20 {
-        assert_eq!(world.time_out(SECOND).await, 1);
+        assert_eq!(fixture.time_out(SECOND).await, 1);
     }
 }
 
-/// Without it an agent behind a load balancer would send heartbeats into a dead connection until its node is lost.
 #[tokio::test]
-async fn the_next_call_replaces_a_connection_that_answers_no_ping() {
-    let world = World::new();
-    assert_eq!(world.time_out(SECOND).await, 1);
-    world.replica.frozen.cancel();
-    assert_eq!(world.time_out(SECOND).await, 1, "nothing told of the freeze before this call");
-    assert_eq!(world.time_out(SECOND).await, 2);
+async fn next_call_replaces_connection_with_unanswered_ping() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.time_out(SECOND).await, 1);
+    fixture.replica.frozen.cancel();
+    assert_eq!(
+        fixture.time_out(SECOND).await,
+        1,
+        "the freeze should be undetected before this call"
+    );
+    assert_eq!(fixture.time_out(SECOND).await, 2);
 }
 
-/// Without it a try that had only milliseconds left would end the connection of all other calls.
+/// An attempt with only milliseconds left must not close a connection that other calls share.
 #[tokio::test]
-async fn short_silences_count_once_they_add_up_to_a_second() {
-    let world = World::new();
-    assert_eq!(world.time_out(SECOND).await, 1);
-    world.replica.frozen.cancel();
+async fn connection_is_replaced_only_after_one_second_without_response() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.time_out(SECOND).await, 1);
+    fixture.replica.frozen.cancel();
     let mut opened = Vec::new();
     for _ in 0..4 {
-        opened.push(world.time_out(SECOND * 4 / 10).await);
+        opened.push(fixture.time_out(SECOND * 4 / 10).await);
     }
     assert_eq!(opened, [1, 1, 1, 2]);
 }

@@ -14,21 +14,22 @@ use tokio::{
     sync::Notify,
 };
 
-/// What a stream may receive before it is read, bytes.
+/// HTTP/2 flow-control window per stream, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
-/// What all streams of a connection may receive before it is read, bytes.
+/// HTTP/2 flow-control window per connection, in bytes.
 const CONNECTION_WINDOW: u32 = 8 << 20;
-/// Headers of an answer, bytes: metadata and an error text.
+/// Maximum size in bytes of response headers, which include metadata and error messages.
 const MAX_HEADERS: u32 = 64 << 10;
-/// How long the answer to a ping may take at most, however slow those before it were; but see [`Keepalive::least`].
-const MAX_PATIENCE: Duration = Duration::from_secs(8);
-/// A shorter silence is no reason to replace a connection: the last try of a call may have only milliseconds.
+/// Upper bound on the adaptive ping timeout, unless [`Keepalive::least`] is greater.
+const MAX_PING_TIMEOUT: Duration = Duration::from_secs(8);
+/// Minimum time without any data before a connection is replaced. A call's last attempt may time
+/// out after only milliseconds.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
-/// Streams that may be open before the replica has said how many it takes.
+/// Number of concurrent streams allowed until the replica announces its limit.
 const FIRST_STREAMS: usize = 256;
 
-/// An open HTTP/2 connection. Calls go straight into `h2`: hyper's client would start a task for each call,
-/// and tonic's channel would add a queue in front of it.
+/// An open HTTP/2 connection. It uses `h2` directly, because hyper's client spawns a task per call
+/// and tonic's channel adds a queue.
 #[derive(Clone)]
 pub(super) struct Connection {
     sender: client::SendRequest<Bytes>,
@@ -38,40 +39,41 @@ pub(super) struct Connection {
 #[derive(Default)]
 struct State {
     closed: AtomicBool,
-    /// Closed because nothing came, not because it broke.
-    given_up: AtomicBool,
-    /// Counts answers to pings.
+    /// Whether the connection was closed for being unresponsive, as opposed to an I/O error.
+    abandoned: AtomicBool,
+    /// Number of ping acknowledgments received.
     pongs: AtomicU64,
     in_flight: AtomicUsize,
-    /// Counts parts of answers to calls.
-    heard: AtomicU64,
-    /// The start of the first try that timed out in silence.
+    /// Number of response headers and data chunks received.
+    data_count: AtomicU64,
+    /// Start of the first attempt that timed out without receiving anything.
     silence: Mutex<Option<Silence>>,
-    /// Asks the keepalive for a ping at once.
+    /// Requests an immediate ping from the keepalive task.
     ping: Notify,
 }
 
-/// A moment, and how much had arrived on a connection until then.
+/// A point in time and the connection's receive count at that time.
 #[derive(Clone, Copy)]
 struct Silence {
     since: Instant,
     received: u64,
 }
 
-/// When a connection is given up.
+/// Ping timing for detecting a dead connection.
 #[derive(Clone, Copy)]
 pub(super) struct Keepalive {
-    /// Silence, with calls in flight, after which a ping is sent.
+    /// How long calls may be in flight without any data arriving before a ping is sent.
     pub(super) period: Duration,
-    /// How long the answer to the first one may take; it is sent at once.
+    /// Timeout for the first ping, which is sent as soon as the connection opens.
     pub(super) first: Duration,
 }
 
 impl Keepalive {
-    /// The keepalive of a connection after so many in a row that were given up before their first answer. A replica
-    /// that is busy rather than dead would otherwise have its answers thrown away again and again.
-    pub(super) fn after(period: Duration, hasty: u32) -> Self {
-        let doubled = Self::least(period).saturating_mul(1 << hasty.min(8));
+    /// Returns the keepalive for a new connection. The first ping's timeout doubles for each
+    /// consecutive connection that was abandoned before its first ping was acknowledged, so that a
+    /// busy replica is not repeatedly mistaken for a dead one.
+    pub(super) fn after(period: Duration, early_closes: u32) -> Self {
+        let doubled = Self::least(period).saturating_mul(1 << early_closes.min(8));
         Self { period, first: doubled.min(Self::most(period)) }
     }
 
@@ -80,32 +82,32 @@ impl Keepalive {
     }
 
     fn most(period: Duration) -> Duration {
-        MAX_PATIENCE.max(Self::least(period))
+        MAX_PING_TIMEOUT.max(Self::least(period))
     }
 
-    /// How long the next answer may take after one that was as slow as that. What a replica was like on an earlier
-    /// connection counts for the first one alone: it may have been frozen then, and be quick now.
-    fn patience(self, slow: Option<Duration>) -> Duration {
+    /// Returns the next ping's timeout, given the slowest recent round trip. Earlier connections
+    /// affect only the first ping, because a replica that was frozen may be fast again.
+    fn ping_timeout(self, slow: Option<Duration>) -> Duration {
         let Some(slow) = slow else { return self.first };
         slow.saturating_mul(4).clamp(Self::least(self.period), Self::most(self.period))
     }
 }
 
-/// A call in flight on a connection, for the keepalive.
+/// A guard that marks a call as in flight, so that the keepalive monitors its connection.
 pub(super) struct InFlight(Arc<State>);
 
 impl InFlight {
-    /// Notes that the replica said something.
-    pub(super) fn heard(&self) {
-        self.0.heard.fetch_add(1, Ordering::Relaxed);
+    /// Records that response data was received.
+    pub(super) fn record_data(&self) {
+        self.0.data_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Whether the replica ever said something on the connection.
-    pub(super) fn has_heard(&self) -> bool {
-        self.0.heard.load(Ordering::Relaxed) > 0
+    /// Returns whether any response data was ever received on the connection.
+    pub(super) fn has_received_data(&self) -> bool {
+        self.0.data_count.load(Ordering::Relaxed) > 0
     }
 
-    /// Says that no further call should be made on the connection.
+    /// Marks the connection as closed, so that no new call uses it.
     pub(super) fn close_connection(&self) {
         self.0.closed.store(true, Ordering::Release);
     }
@@ -113,18 +115,19 @@ impl InFlight {
 
 impl State {
     fn received(&self) -> u64 {
-        self.heard.load(Ordering::Relaxed) + self.pongs.load(Ordering::Relaxed)
+        self.data_count.load(Ordering::Relaxed) + self.pongs.load(Ordering::Relaxed)
     }
 
-    /// The silence that still lasts.
+    /// Locks the record of the current silent period, clearing it if data has arrived since it
+    /// began.
     fn silence(&self) -> MutexGuard<'_, Option<Silence>> {
         let mut silence = self.silence.lock().unwrap_or_else(PoisonError::into_inner);
         silence.take_if(|silence| silence.received != self.received());
         silence
     }
 
-    fn give_up(&self) {
-        self.given_up.store(true, Ordering::Release);
+    fn abandon(&self) {
+        self.abandoned.store(true, Ordering::Release);
         self.closed.store(true, Ordering::Release);
     }
 }
@@ -135,15 +138,16 @@ impl Drop for InFlight {
     }
 }
 
-/// Tells afterwards whether a connection was silent during a try.
-pub(super) struct Witness {
+/// Detects whether a connection received anything during an attempt.
+pub(super) struct ActivityProbe {
     state: Arc<State>,
     start: Silence,
 }
 
-impl Witness {
-    /// Sends a ping if nothing has arrived since the try began. A slow replica answers it and keeps its connection, which
-    /// spares it a new handshake. See [`Connection::is_usable`] for a replica that is gone.
+impl ActivityProbe {
+    /// Sends a ping if nothing has arrived since the attempt began. A slow replica acknowledges the
+    /// ping and keeps its connection, which avoids a new handshake. See [`Connection::is_usable`]
+    /// for how a dead replica is handled.
     pub(super) fn ping_if_silent(&self) {
         let mut silence = self.state.silence();
         if silence.is_none() && self.state.received() == self.start.received {
@@ -154,7 +158,8 @@ impl Witness {
 }
 
 impl Connection {
-    /// Opens HTTP/2 on `io` and starts the task that drives it until it breaks or nobody uses it any more.
+    /// Performs the HTTP/2 handshake on `io` and spawns a task that drives the connection until it
+    /// fails or is no longer used.
     pub(super) async fn open<T>(
         io: T,
         keepalive: Keepalive,
@@ -178,42 +183,45 @@ impl Connection {
         spawner.spawn("client connection", async move {
             let alive = keep_alive(ping_pong, keepalive, clock, Arc::clone(&closing));
             drive(driver, alive).await;
-            // Dropping the driver ended every stream that was left.
+            // Dropping the driver has terminated all remaining streams.
             closing.closed.store(true, Ordering::Release);
         });
         Ok(Self { sender, state })
     }
 
-    /// Whether a call can be made on it. It is given up here if a try timed out and nothing has arrived since, not even
-    /// the answer to a ping: an agent cannot lose another heartbeat while the keepalive waits.
+    /// Returns whether the connection can take a new call. Abandons the connection if an attempt
+    /// timed out and nothing has arrived since, not even a ping acknowledgment. An agent cannot
+    /// afford to lose another heartbeat while waiting for the ping timeout.
     pub(super) fn is_usable(&self, clock: &Clock) -> bool {
         let silence = *self.state.silence();
         if silence.is_some_and(|silence| clock.now().since(silence.since) >= MIN_SILENCE) {
-            self.state.give_up();
+            self.state.abandon();
         }
         !self.state.closed.load(Ordering::Acquire)
     }
 
-    /// Whether it was given up before its first ping was answered: too little patience may be to blame.
-    pub(super) fn was_hasty(&self) -> bool {
-        let given_up = self.state.given_up.load(Ordering::Acquire);
-        given_up && self.state.pongs.load(Ordering::Relaxed) == 0
+    /// Returns whether the connection was abandoned before its first ping was acknowledged, which
+    /// suggests that the timeout was too short.
+    pub(super) fn was_abandoned_early(&self) -> bool {
+        let abandoned = self.state.abandoned.load(Ordering::Acquire);
+        abandoned && self.state.pongs.load(Ordering::Relaxed) == 0
     }
 
-    /// A witness of the try that began at `since`.
-    pub(super) fn witness(&self, since: Instant) -> Witness {
+    /// Returns an activity probe for an attempt that began at `since`.
+    pub(super) fn activity_probe(&self, since: Instant) -> ActivityProbe {
         let start = Silence { since, received: self.state.received() };
-        Witness { start, state: Arc::clone(&self.state) }
+        ActivityProbe { start, state: Arc::clone(&self.state) }
     }
 
-    /// What sends one request; the call counts as in flight until the second half is dropped.
+    /// Returns a sender for one request, and a guard that marks the call as in flight until it is
+    /// dropped.
     pub(super) fn begin(self) -> (client::SendRequest<Bytes>, InFlight) {
         self.state.in_flight.fetch_add(1, Ordering::Relaxed);
         (self.sender, InFlight(self.state))
     }
 }
 
-/// Drives the connection until it ends, or `alive` tells that the other side is gone.
+/// Drives the connection until it closes or the keepalive future `alive` completes.
 async fn drive<T>(driver: client::Connection<T, Bytes>, alive: impl Future<Output = ()>)
 where
     T: AsyncRead + AsyncWrite + Send + Unpin + 'static,
@@ -221,14 +229,15 @@ where
     let alive = pin!(alive);
     tokio::select! {
         result = driver => match result {
-            Ok(()) => tracing::trace!("connection ended"),
+            Ok(()) => tracing::trace!("connection closed"),
             Err(error) => tracing::debug!(%error, "connection lost"),
         },
-        () = alive => tracing::debug!("connection closed: no answer to a ping"),
+        () = alive => tracing::debug!("connection closed: ping timed out"),
     }
 }
 
-/// Ends when the other side does not answer a ping. One is sent at the start, in a silence with calls in flight, and on request.
+/// Pings the replica and returns when a ping times out. Pings are sent when the connection opens,
+/// when in-flight calls receive nothing, and on request.
 async fn keep_alive(
     ping_pong: Option<PingPong>,
     keepalive: Keepalive,
@@ -238,28 +247,28 @@ async fn keep_alive(
     let Some(mut ping_pong) = ping_pong else {
         return std::future::pending().await;
     };
-    let (mut heard, mut slow) = (0, None::<Duration>);
+    let (mut data_count, mut slow) = (0, None::<Duration>);
     loop {
-        let asked = clock.now();
-        let patience = keepalive.patience(slow);
-        match clock.timeout(patience, ping_pong.ping(Ping::opaque())).await {
+        let sent_at = clock.now();
+        let ping_timeout = keepalive.ping_timeout(slow);
+        match clock.timeout(ping_timeout, ping_pong.ping(Ping::opaque())).await {
             Ok(Ok(_)) => {
                 state.pongs.fetch_add(1, Ordering::Relaxed);
-                let took = clock.now().since(asked);
-                // A slow one is forgotten bit by bit.
+                let took = clock.now().since(sent_at);
+                // Let a slow round trip decay gradually.
                 slow = Some(slow.map_or(took, |before| took.max(before / 2)));
             }
-            // The driver reports what broke.
+            // The connection driver reports the underlying error.
             Ok(Err(_)) => return std::future::pending().await,
-            Err(_) => return state.give_up(),
+            Err(_) => return state.abandon(),
         }
         loop {
             if clock.timeout(keepalive.period, state.ping.notified()).await.is_ok() {
                 break;
             }
-            let now_heard = state.heard.load(Ordering::Relaxed);
-            let silent = now_heard == heard;
-            heard = now_heard;
+            let current_count = state.data_count.load(Ordering::Relaxed);
+            let silent = current_count == data_count;
+            data_count = current_count;
             if silent && state.in_flight.load(Ordering::Relaxed) > 0 {
                 break;
             }
@@ -279,9 +288,8 @@ mod tests {
     const PERIOD: Duration = Duration::from_millis(250);
     const FIRST: Duration = Duration::from_secs(1);
 
-    /// Without it a client would wait longer for each replica that freezes, or never long enough for a busy one.
     #[tokio::test]
-    async fn patience_of_before_counts_for_the_first_ping_alone() {
+    async fn extended_ping_timeout_applies_only_to_the_first_ping() {
         for answers in [false, true] {
             let fake = FakeClock::new(0);
             let (near, far) = tokio::io::duplex(1 << 16);
@@ -305,36 +313,37 @@ mod tests {
             let (_requests, _in_flight) = connection.clone().begin();
             if answers {
                 pass(&fake, FIRST * 4).await;
-                assert!(connection.is_usable(&clock), "it answers pings");
+                assert!(connection.is_usable(&clock), "the replica acknowledges pings");
                 freeze.send(()).unwrap();
             }
-            let patience = if answers { 2 * PERIOD } else { FIRST - PERIOD };
-            pass(&fake, patience).await;
-            assert!(connection.is_usable(&clock), "an answer may take so long");
+            let ping_timeout = if answers { 2 * PERIOD } else { FIRST - PERIOD };
+            pass(&fake, ping_timeout).await;
+            assert!(connection.is_usable(&clock), "the ping should not have timed out yet");
             pass(&fake, 2 * PERIOD).await;
-            assert!(!connection.is_usable(&clock), "no answer");
-            assert_eq!(connection.was_hasty(), !answers);
+            assert!(!connection.is_usable(&clock), "the ping should have timed out");
+            assert_eq!(connection.was_abandoned_early(), !answers);
         }
     }
 
-    /// Without it a client that was itself stopped for an hour would never notice a dead replica again, or a long period
-    /// overflow.
     #[test]
-    fn patience_follows_what_answers_take_within_bounds() {
+    fn ping_timeout_adapts_to_round_trip_time_within_bounds() {
         let of = |period, slow_ms| {
-            Keepalive::after(period, 0).patience(Some(Duration::from_millis(slow_ms))).as_millis()
+            Keepalive::after(period, 0)
+                .ping_timeout(Some(Duration::from_millis(slow_ms)))
+                .as_millis()
         };
         let table = [(1, 500), (200, 800), (3_000, 8_000), (3_600_000, 8_000)];
         for (slow_ms, expected_ms) in table {
             assert_eq!(of(PERIOD, slow_ms), expected_ms, "after {slow_ms} ms");
         }
-        let first = |hasty| Keepalive::after(PERIOD, hasty).patience(None).as_millis();
+        let first =
+            |early_closes| Keepalive::after(PERIOD, early_closes).ping_timeout(None).as_millis();
         assert_eq!([0, 1, 2, 5, 99].map(first), [500, 1_000, 2_000, 8_000, 8_000]);
-        assert_eq!(of(Duration::from_secs(7), 1), 14_000, "agents are more patient");
-        assert_eq!(Keepalive::after(Duration::MAX, 3).patience(None), Duration::MAX);
+        assert_eq!(of(Duration::from_secs(7), 1), 14_000, "agents should use a longer timeout");
+        assert_eq!(Keepalive::after(Duration::MAX, 3).ping_timeout(None), Duration::MAX);
     }
 
-    /// Lets time pass, and what it wakes run.
+    /// Advances the fake clock in small steps and lets woken tasks run.
     async fn pass(fake: &FakeClock, time: Duration) {
         let step = Duration::from_millis(50);
         for _ in 0..time.as_millis() / step.as_millis() {

@@ -5,49 +5,52 @@ use thiserror::Error;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-/// Why a client could not be made: the configuration is wrong.
+/// An invalid client configuration.
 #[derive(Debug, Error)]
 pub enum ClientError {
     /// The list of replicas is empty.
-    #[error("no replica is named; give --server or NAVARCH_SERVER as host:port[,host:port...]")]
+    #[error("no replica is configured; set --server or NAVARCH_SERVER to host:port[,host:port...]")]
     NoEndpoints,
-    /// More replicas than a client keeps track of.
-    #[error("{given} replicas are named, at most {limit} are supported; name some of them")]
+    /// The list of replicas exceeds the supported maximum.
+    #[error("{given} replicas are configured, but at most {limit} are supported; list fewer")]
     TooManyEndpoints {
-        /// How many were given.
+        /// Number of configured replicas.
         given: usize,
-        /// How many there may be.
+        /// Maximum supported number of replicas.
         limit: usize,
     },
-    /// An endpoint that is no address.
+    /// An endpoint is not a valid address.
     #[error(
-        "replica address {given:?} is wrong: {problem}; write it like 10.0.0.1:50051 or https://cp.example:50051"
+        "invalid replica address {given:?}: {problem}; use a form like 10.0.0.1:50051 or \
+         https://cp.example:50051"
     )]
     BadEndpoint {
-        /// As it was given.
+        /// The endpoint as configured.
         given: String,
-        /// What is wrong.
+        /// Why the endpoint is invalid.
         problem: String,
     },
-    /// The token cannot travel in a header.
+    /// The token is not a valid HTTP header value.
     #[error(
-        "the token has characters that no HTTP header may carry; check NAVARCH_AUTH_TOKEN for line breaks"
+        "the token contains characters that are invalid in an HTTP header; check \
+         NAVARCH_AUTH_TOKEN for line breaks"
     )]
     BadToken,
-    /// The file of certificate authorities cannot be used.
-    #[error("cannot read certificates from {path}: {problem}; name a PEM file with --ca-file")]
+    /// The CA file cannot be read or parsed.
+    #[error("cannot read certificates from {path}: {problem}; set --ca-file to a PEM file")]
     CaFile {
-        /// The file.
+        /// Path of the CA file.
         path: PathBuf,
-        /// What is wrong.
+        /// Why the CA file is unusable.
         problem: String,
     },
-    /// An `https` endpoint, no `ca_file`, and no known system file.
+    /// An `https` endpoint is configured, but there is neither a `ca_file` nor a system CA bundle.
     #[error(
-        "no file of certificate authorities found on this system for {endpoint}; name one with --ca-file, or --insecure to skip verification"
+        "no system CA bundle found to verify {endpoint}; set --ca-file, or --insecure to skip \
+         verification"
     )]
     NoAuthorities {
-        /// The endpoint that needs it.
+        /// The endpoint that requires TLS.
         endpoint: String,
     },
     /// The TLS library refused the configuration.
@@ -55,98 +58,104 @@ pub enum ClientError {
     Tls(#[from] rustls::Error),
 }
 
-/// Why a call has no answer to give.
+/// The reason why a call to the group failed.
 #[derive(Clone, Debug, Error)]
 pub enum CallError {
-    /// A replica answered no; asking again will not help.
+    /// A replica rejected the call with a non-retryable error.
     #[error("{message} ({}, from {endpoint})", code_name(*code))]
     Refused {
-        /// The gRPC code.
+        /// The gRPC status code.
         code: Code,
-        /// The replica's words.
+        /// The replica's error message.
         message: String,
-        /// `grpc-status-details-bin`, decoded; often empty.
+        /// The decoded `grpc-status-details-bin` header. Often empty.
         details: Bytes,
-        /// The replica, `host:port`.
+        /// The `host:port` of the replica that rejected the call.
         endpoint: Arc<str>,
     },
-    /// No replica could be connected to, or none knew a leader, until the limit.
+    /// No replica was reachable, or none had a leader, before the deadline.
     #[error(
         "no replica could serve the call within {waited:?}: tried {endpoints} ({attempts} tries), last: {last}{}{}",
         advice(last),
         may_have_happened(repeat_as)
     )]
     Unreachable {
-        /// How long it was tried.
+        /// Total time spent on the call.
         waited: Duration,
-        /// All replicas, comma-separated.
+        /// The configured replicas, comma-separated.
         endpoints: String,
-        /// Number of tries.
+        /// Number of attempts.
         attempts: u32,
-        /// The last failure, with its replica.
+        /// The last attempt's replica and error.
         last: String,
-        /// For a write that may have taken effect: the id under which it may be repeated.
+        /// If the call was a write that may have taken effect, the request ID with which it can be
+        /// retried safely.
         repeat_as: Option<String>,
     },
-    /// A replica had the call and did not answer in time. Whether a write took effect is unknown.
+    /// A replica received the call but did not respond in time. A write may or may not have taken
+    /// effect.
     #[error(
-        "no answer within {waited:?} from {endpoints} ({attempts} tries), last: {last}; ask for more time with --timeout{}",
+        "no answer within {waited:?} from {endpoints} ({attempts} tries), last: {last}; increase \
+         --timeout to wait longer{}",
         may_have_happened(repeat_as)
     )]
     TimedOut {
-        /// How long it was tried.
+        /// Total time spent on the call.
         waited: Duration,
-        /// All replicas, comma-separated.
+        /// The configured replicas, comma-separated.
         endpoints: String,
-        /// Number of tries.
+        /// Number of attempts.
         attempts: u32,
-        /// The last failure, with its replica.
+        /// The last attempt's replica and error.
         last: String,
-        /// For a write that may have taken effect: the id under which it may be repeated.
+        /// If the call was a write that may have taken effect, the request ID with which it can be
+        /// retried safely.
         repeat_as: Option<String>,
     },
-    /// The answer is no answer of this protocol.
+    /// The response could not be decoded.
     #[error(
-        "{endpoint} answered what this client cannot read: {problem}; check that the address is a Navarch replica"
+        "cannot decode the response from {endpoint}: {problem}; check that the address is a \
+         Navarch replica"
     )]
     BadAnswer {
-        /// The replica, `host:port`.
+        /// The `host:port` of the server that responded.
         endpoint: Arc<str>,
-        /// What is wrong.
+        /// The decoding error.
         problem: String,
     },
     /// The request is larger than a replica accepts.
-    #[error("the request has {size} bytes, the limit is {limit}; send less at once")]
+    #[error("the request has {size} bytes, the limit is {limit}; split it into smaller requests")]
     TooLarge {
-        /// Encoded size.
+        /// Encoded size of the request in bytes.
         size: usize,
-        /// The limit, bytes.
+        /// Maximum request size in bytes.
         limit: usize,
     },
-    /// The request id cannot travel in a header.
+    /// The request ID is not a valid HTTP header value.
     #[error(
-        "request id {0:?} has characters that no HTTP header may carry; use letters, digits and dashes"
+        "request id {0:?} contains characters that are invalid in an HTTP header; use letters, \
+         digits and dashes"
     )]
     BadRequestId(String),
 }
 
-/// The kinds of failure that callers tell apart, as the exit codes of the command line do.
+/// Categories of call errors. Each corresponds to an exit code of the CLI.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Failure {
-    /// Refused or failed (exit code 1).
+    /// The call was rejected or failed (exit code 1).
     Refused,
-    /// What was asked for does not exist (3).
+    /// The requested resource does not exist (exit code 3).
     NotFound,
-    /// No replica reachable, or no leader (4).
+    /// No replica is reachable, or the group has no leader (exit code 4).
     Unreachable,
-    /// No answer in time (5).
+    /// The call timed out (exit code 5).
     TimedOut,
-    /// A wrong token, or one that may not do this (6).
+    /// The token is invalid or lacks permission (exit code 6).
     NotAllowed,
 }
 
 impl CallError {
-    /// Which kind of failure this is.
+    /// Returns the error's category.
     pub fn failure(&self) -> Failure {
         match self {
             Self::Refused { code, .. } => match code {
@@ -164,7 +173,7 @@ impl CallError {
         }
     }
 
-    /// After which time the replica would have the call repeated (`google.rpc.RetryInfo` of the refusal).
+    /// Returns the retry delay that the replica requested in `google.rpc.RetryInfo`, if any.
     pub fn retry_after(&self) -> Option<Duration> {
         let Self::Refused { code, message, details, .. } = self else {
             return None;
@@ -173,7 +182,7 @@ impl CallError {
         status.get_details_retry_info()?.retry_delay
     }
 
-    /// The gRPC code nearest to it, for counting.
+    /// Returns the gRPC status code that best matches this error.
     pub fn code(&self) -> Code {
         match self {
             Self::Refused { code, .. } => *code,
@@ -185,27 +194,33 @@ impl CallError {
         }
     }
 
-    /// The code as the Connect protocol spells it, like `not_found`.
+    /// Returns the status code's name in the Connect protocol, such as `not_found`.
     pub fn code_name(&self) -> &'static str {
         code_name(self.code())
     }
 }
 
-/// What to look at, unless the last failure says it.
+/// Returns a troubleshooting hint, unless the last error already contains one.
 fn advice(last: &str) -> &'static str {
     match last.contains(UNTRUSTED) {
         true => "",
-        false => "; check that a majority of the replicas runs and that the addresses are right",
+        false => {
+            "; check that a majority of the replicas is running and that the addresses are \
+             correct"
+        }
     }
 }
 
 fn may_have_happened(repeat_as: &Option<String>) -> String {
     repeat_as.as_ref().map_or_else(String::new, |id| {
-        format!("; the write may have taken effect: look before you repeat it, or repeat it under request id {id}")
+        format!(
+            "; the write may have taken effect: check before you retry, or retry with request id \
+             {id}"
+        )
     })
 }
 
-/// The code as the Connect protocol spells it.
+/// Returns a status code's name in the Connect protocol.
 fn code_name(code: Code) -> &'static str {
     match code {
         Code::Ok => "ok",
@@ -230,28 +245,28 @@ fn code_name(code: Code) -> &'static str {
 
 const UNTRUSTED: &str = "its certificate is not accepted";
 
-/// Why one try failed in a way that another replica, or another moment, may mend.
+/// The failure of one attempt. Another replica or a later attempt may still succeed.
 #[derive(Clone, Debug, Error)]
 pub(super) enum TryError {
-    /// No connection: the replica has not seen the call.
+    /// The connection failed, so the replica did not receive the call.
     #[error("{0}")]
     Connect(Arc<str>),
-    /// The replica's certificate is not accepted, now or later.
-    #[error("{UNTRUSTED} ({0}): name the file of its authority with --ca-file")]
+    /// The replica's certificate is not trusted. Retrying that replica cannot succeed.
+    #[error("{UNTRUSTED} ({0}): specify its CA certificate with --ca-file")]
     Untrusted(Arc<str>),
-    /// With or without TLS, whichever the address does not say.
+    /// The client and the replica disagree on whether to use TLS.
     #[error("{0}")]
     WrongScheme(&'static str),
-    /// The connection broke under the call.
+    /// The connection was lost during the call.
     #[error("connection lost: {0}")]
     Broken(Arc<str>),
-    /// The replica says that it cannot serve now.
+    /// The replica is temporarily unable to serve the call.
     #[error("{0}")]
     Unavailable(Arc<str>),
-    /// The replica passed the call on, and does not know whether it was carried out.
+    /// The replica forwarded the call and does not know whether it was executed.
     #[error("{0}")]
     Unsure(Arc<str>),
-    /// No answer within the limit of the try.
+    /// The attempt timed out.
     #[error("no answer in time")]
     Silent,
 }

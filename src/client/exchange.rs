@@ -12,15 +12,15 @@ use super::{
 
 const GRPC_STATUS: &str = "grpc-status";
 
-/// What a replica sent back for one request: `B` is the gathered message, or the stream that goes on.
+/// A replica's reply to one request. `B` is the complete body or the response stream.
 pub(super) struct Reply<B> {
     pub(super) headers: HeaderMap,
     pub(super) body: B,
-    /// None: all is well.
+    /// The gRPC error status, or `None` on success.
     pub(super) refusal: Option<Status>,
 }
 
-/// Sends one framed request and gathers the whole answer.
+/// Sends one framed request and reads the complete response.
 pub(super) async fn unary(
     connection: Connection,
     request: Request<()>,
@@ -31,7 +31,8 @@ pub(super) async fn unary(
     result.map_err(|error| broken(&in_flight, &error))
 }
 
-/// Sends one framed request whose answer is a stream; the reply is there as soon as its head is.
+/// Sends one framed request to a streaming method, and returns as soon as the response headers
+/// arrive.
 pub(super) async fn streaming(
     connection: Connection,
     request: Request<()>,
@@ -49,13 +50,13 @@ pub(super) async fn streaming(
 }
 
 fn broken(in_flight: &InFlight, error: &h2::Error) -> TryError {
-    // A reset ends one stream; all else ends the connection or says that it is ending.
+    // A reset affects only one stream. Any other error means that the connection is closing.
     if !error.is_reset() {
         in_flight.close_connection();
     }
-    if error.reason() == Some(Reason::FRAME_SIZE_ERROR) && !in_flight.has_heard() {
-        let message = "what answers speaks no HTTP/2 in the clear; if it is a replica with server.tls, write https:// \
-                       before its address or give --ca-file";
+    if error.reason() == Some(Reason::FRAME_SIZE_ERROR) && !in_flight.has_received_data() {
+        let message = "the server does not speak plaintext HTTP/2; if it is a replica with server.tls, \
+             prefix its address with https:// or set --ca-file";
         return TryError::WrongScheme(message);
     }
     TryError::Broken(error.to_string().into())
@@ -71,7 +72,7 @@ async fn begin(
     let (response, mut stream) = sender.send_request(request, false)?;
     stream.send_data(body, true)?;
     let (head, incoming) = response.await?.into_parts();
-    in_flight.heard();
+    in_flight.record_data();
     Ok((head, incoming))
 }
 
@@ -85,14 +86,14 @@ async fn gather(
     let mut gathered = Gathered::default();
     while let Some(chunk) = incoming.data().await {
         let chunk = chunk?;
-        in_flight.heard();
+        in_flight.record_data();
         incoming.flow_control().release_capacity(chunk.len())?;
         if !gathered.push(chunk) {
             return Ok(Reply {
                 headers: head.headers,
                 body: Bytes::new(),
                 refusal: Some(Status::resource_exhausted(
-                    "the answer is over 64 MiB; ask for pages",
+                    "the response is over 64 MiB; use pagination",
                 )),
             });
         }
@@ -103,8 +104,8 @@ async fn gather(
     Ok(Reply { headers: head.headers, body, refusal })
 }
 
-/// The status that ended an answer, unless all is well. A good status is looked at only, because tonic would
-/// copy all trailers to build one.
+/// Returns the response's gRPC error status, or `None` on success. Success is checked directly,
+/// because tonic copies all trailers to build a status.
 fn refusal(trailers: Option<&HeaderMap>, head: &response::Parts, body: &[u8]) -> Option<Status> {
     let bearer =
         trailers.filter(|trailers| trailers.contains_key(GRPC_STATUS)).unwrap_or(&head.headers);
@@ -115,7 +116,8 @@ fn refusal(trailers: Option<&HeaderMap>, head: &response::Parts, body: &[u8]) ->
     }
 }
 
-/// The chunks of one body; the first is kept as it came, because most answers have no other.
+/// Accumulates the chunks of a response body. The first chunk is not copied, because most responses
+/// have only one.
 #[derive(Default)]
 struct Gathered {
     first: Bytes,
@@ -123,7 +125,7 @@ struct Gathered {
 }
 
 impl Gathered {
-    /// Adds a chunk; `false` when the body is over the limit.
+    /// Appends a chunk. Returns `false` if the body exceeds the size limit.
     fn push(&mut self, chunk: Bytes) -> bool {
         if self.first.is_empty() && self.all.is_empty() {
             self.first = chunk;
@@ -141,7 +143,7 @@ impl Gathered {
     }
 }
 
-/// The status of an answer that is not gRPC's, by the table of the gRPC specification.
+/// Maps a non-gRPC HTTP response to a gRPC status, as defined in the gRPC specification.
 fn without_grpc(status: StatusCode, body: &[u8]) -> Status {
     let code = match status {
         StatusCode::BAD_REQUEST => Code::Internal,

@@ -8,10 +8,10 @@ use http_body::{Body, Frame};
 
 use super::connection::InFlight;
 
-/// The rest of an answer that is a stream, in the shape tonic reads.
+/// Adapts a streaming response body to the interface that tonic reads.
 pub(super) struct Incoming {
     stream: h2::RecvStream,
-    /// Keeps the connection watched while the stream is silent.
+    /// Keeps the keepalive active while the stream is idle.
     in_flight: InFlight,
     data_ended: bool,
 }
@@ -33,7 +33,7 @@ impl Body for Incoming {
         if !self.data_ended {
             match ready!(self.stream.poll_data(context)) {
                 Some(Ok(chunk)) => {
-                    self.in_flight.heard();
+                    self.in_flight.record_data();
                     let released = self.stream.flow_control().release_capacity(chunk.len());
                     return Poll::Ready(Some(released.map(|()| Frame::data(chunk))));
                 }

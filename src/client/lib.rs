@@ -1,21 +1,22 @@
-//! Calling a group of replicas as if it were one server.
+//! A client that calls a group of replicas as if it were one server.
 //!
-//! | here | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`Client`] (`balancing`) | the door: `call` for every unary method, `watch_events` for the journal, `save_snapshot` for a file |
-//! | [`rpc`] | the methods as types |
-//! | [`ClientOptions`], [`CallOptions`] | what is configured, once and for each call |
-//! | [`Answer`], [`CallError`], [`Failure`] | what comes of a call |
-//! | `call` | one call: try, rotate, pause, give up |
-//! | `shared` | what all clones of a client, and its calls, share |
-//! | `picker`, `replica`, `backoff` | whom to ask next, who failed lately, how long to pause |
-//! | `slot` | opens a connection, once for all calls that wait for it |
-//! | `connection`, `exchange`, `incoming` | one HTTP/2 connection, one request on it |
-//! | `address`, `tls`, `metadata` | the parts of a request |
+//! | [`Client`] (`balancing`) | The entry point: `call` for unary methods, `watch_events` for the event log, `save_snapshot` for backups |
+//! | [`rpc`] | One type per RPC method |
+//! | [`ClientOptions`], [`CallOptions`] | Per-client and per-call settings |
+//! | [`Answer`], [`CallError`], [`Failure`] | Call results and errors |
+//! | `call` | The retry and failover loop of one call |
+//! | `shared` | State shared by all clones of a client and their calls |
+//! | `picker`, `replica`, `backoff` | Replica selection, failure tracking and retry delays |
+//! | `slot` | Opens one connection for all calls that are waiting for it |
+//! | `connection`, `exchange`, `incoming` | An HTTP/2 connection and the requests on it |
+//! | `address`, `tls`, `metadata` | Endpoints, TLS settings and request headers |
 //!
-//! A call ends with an answer, a refusal, or at its deadline. A try that failed for lack of a connection, for
-//! a broken one, for silence, or with `unavailable` goes on at once with the next replica; only when all were
-//! asked does the client pause. Repeats of a write carry the same request id.
+//! A call ends with a response, a permanent error, or its deadline. If an attempt cannot connect,
+//! loses its connection, times out or returns `unavailable`, the client immediately tries the next
+//! replica. It backs off only after trying all replicas. Retries of a write carry the same request
+//! ID.
 
 mod address;
 mod answer;

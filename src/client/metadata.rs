@@ -15,10 +15,10 @@ const LEADER: &str = "navarch-leader";
 
 const USER_AGENT: &str = concat!("navarch/", env!("CARGO_PKG_VERSION"));
 
-/// A gRPC time-out has at most 8 digits.
+/// Maximum `grpc-timeout` value in milliseconds. The header allows at most 8 digits.
 const MAX_TIMEOUT_MS: u128 = 99_999_999;
 
-/// The value of `authorization` for `token`.
+/// Returns the `authorization` header value for `token`.
 pub(super) fn bearer(token: &SecretString) -> Result<HeaderValue, ClientError> {
     let text = format!("Bearer {}", token.expose_secret());
     let mut value = HeaderValue::try_from(text).map_err(|_| ClientError::BadToken)?;
@@ -26,23 +26,23 @@ pub(super) fn bearer(token: &SecretString) -> Result<HeaderValue, ClientError> {
     Ok(value)
 }
 
-/// A new request id: a UUID of version 7, whose time is the clock's.
+/// Generates a request ID: a version 7 UUID with a timestamp from `clock`.
 pub(super) fn mint_request_id(clock: &Clock) -> String {
     let random: [u8; 10] = rand::random();
     uuid::Builder::from_unix_timestamp_millis(clock.wall_ms(), &random).into_uuid().to_string()
 }
 
-/// What a try says beside its message.
+/// The metadata headers of one request attempt.
 pub(super) struct Metadata<'a> {
     pub(super) authorization: Option<&'a HeaderValue>,
     pub(super) request_id: Option<&'a HeaderValue>,
     pub(super) stale: bool,
     pub(super) timeout: Option<Duration>,
-    /// How many replicas the client can call.
+    /// Number of replicas that the client is configured with.
     pub(super) servers: usize,
 }
 
-/// The head of a request for `path` at `address`.
+/// Builds the HTTP request headers for calling `path` at `address`.
 pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata) -> Request<()> {
     let mut parts = uri::Parts::default();
     parts.scheme = Some(if address.tls { uri::Scheme::HTTPS } else { uri::Scheme::HTTP });
@@ -51,7 +51,7 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
     let mut request = Request::new(());
     *request.method_mut() = Method::POST;
     *request.version_mut() = Version::HTTP_2;
-    // The parts are complete, so the conversion cannot fail; a default would be refused by the replica.
+    // The conversion cannot fail, because all URI parts are set.
     *request.uri_mut() = Uri::from_parts(parts).unwrap_or_default();
     let headers = request.headers_mut();
     headers.reserve(8);
@@ -74,7 +74,8 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
     request
 }
 
-/// A time-out as gRPC writes it: milliseconds, or seconds where those have too many digits.
+/// Formats a `grpc-timeout` value in milliseconds, or in seconds if that would take more than 8
+/// digits.
 fn grpc_timeout(timeout: Duration) -> Option<HeaderValue> {
     let ms = timeout.as_millis();
     let text = if ms <= MAX_TIMEOUT_MS {
@@ -85,12 +86,12 @@ fn grpc_timeout(timeout: Duration) -> Option<HeaderValue> {
     HeaderValue::try_from(text).ok()
 }
 
-/// `navarch-applied-index` of an answer.
+/// Parses the `navarch-applied-index` response header.
 pub(super) fn applied_index(headers: &HeaderMap) -> Option<u64> {
     headers.get(APPLIED_INDEX)?.to_str().ok()?.parse().ok()
 }
 
-/// `navarch-leader` of an answer.
+/// Returns the `navarch-leader` response header, unless it is empty.
 pub(super) fn leader(headers: &HeaderMap) -> Option<&str> {
     headers.get(LEADER)?.to_str().ok().filter(|leader| !leader.is_empty())
 }
@@ -101,9 +102,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a long deadline would be refused by every gRPC server.
     #[test]
-    fn timeouts_have_at_most_eight_digits() {
+    fn grpc_timeout_header_has_at_most_eight_digits() {
         for (timeout, text) in [
             (Duration::ZERO, "1m"),
             (Duration::from_millis(1_500), "1500m"),
@@ -114,9 +114,8 @@ mod tests {
         }
     }
 
-    /// Without it ids would not sort by time, or would tell the real time under a fake clock.
     #[test]
-    fn request_ids_carry_the_clocks_time() {
+    fn request_ids_are_unique_and_use_the_injected_clock() {
         let clock = Clock::fake(FakeClock::new(0x0123_4567_89ab));
         let id = mint_request_id(&clock);
         assert!(id.starts_with("01234567-89ab-7"), "{id}");

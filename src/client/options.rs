@@ -3,22 +3,23 @@ use std::{fmt, path::PathBuf, sync::Arc, time::Duration};
 use navarch_host::{Clock, Network, Spawner, SystemNetwork};
 use secrecy::SecretString;
 
-/// How calls are spread over the replicas. Writes go to the leader first either way of
-/// [`Balance::EachCall`]; with [`Balance::Sticky`] they follow everything else.
+/// How calls are distributed over the replicas. With [`Balance::EachCall`], writes go to the leader
+/// first. With [`Balance::Sticky`], they go to the same replica as reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Balance {
-    /// The next replica for each read, the leader for writes: for few clients with many calls.
+    /// Round-robin for reads, and the leader for writes. Suits a few clients that make many calls.
     #[default]
     EachCall,
-    /// One replica for all calls, drawn by chance and left for a minute and more after it failed: for many clients with few
-    /// calls, so that each keeps one connection.
+    /// One randomly chosen replica for all calls, avoided for at least a minute after a failure.
+    /// Suits many clients that make few calls, because each keeps only one connection.
     Sticky,
 }
 
 impl Balance {
-    /// How long a replica is tried last once it has failed. A client that calls all the time learns soon that it is back;
-    /// one that calls every half minute would ask one that is gone first each time.
-    pub(super) fn suspicion(self) -> Duration {
+    /// Returns how long a replica is tried last after a failure. A busy client can retry it soon. A
+    /// client that calls every 30 seconds needs a longer cooldown, or every call would start with
+    /// the dead replica.
+    pub(super) fn failure_cooldown(self) -> Duration {
         Duration::from_secs(match self {
             Self::EachCall => 1,
             Self::Sticky => 60,
@@ -26,39 +27,45 @@ impl Balance {
     }
 }
 
-/// What all calls of one client share. [`ClientOptions::new`] fills in the usual values.
+/// Settings for all calls of one client. [`ClientOptions::new`] provides the defaults.
 #[derive(Clone)]
 pub struct ClientOptions {
-    /// Sent as `authorization: Bearer <token>`.
+    /// The token to send as `authorization: Bearer <token>`.
     pub token: Option<SecretString>,
-    /// PEM file of the authorities that may sign a replica's certificate; none: those of the system.
-    /// With it, an endpoint without a scheme is `https`.
+    /// PEM file of the CAs trusted to sign replica certificates. If `None`, the system's CAs are
+    /// used. If set, endpoints without a scheme use `https`.
     pub ca_file: Option<PathBuf>,
-    /// Accept any certificate of an `https` endpoint. An endpoint without a scheme stays plaintext.
+    /// Skips certificate verification for `https` endpoints. Endpoints without a scheme remain
+    /// plaintext.
     pub insecure: bool,
-    /// Measures deadlines and pauses.
+    /// The clock for deadlines and backoff delays.
     pub clock: Clock,
-    /// Runs one task for each connection that is open or being opened.
+    /// Spawns one task for each connection that is open or being opened.
     pub spawner: Arc<dyn Spawner>,
-    /// How replicas are reached; the operating system's network by default.
+    /// The network used to reach replicas. Defaults to the operating system's network.
     pub network: Arc<dyn Network>,
-    /// How calls are spread.
+    /// How calls are distributed over the replicas.
     pub balance: Balance,
-    /// HTTP/2 connections to each replica; at least 1, 1 by default. More than one helps a load generator only.
+    /// Number of HTTP/2 connections per replica. The minimum and default is 1. Only load generators
+    /// benefit from more.
     pub connections_per_replica: usize,
-    /// Limit of name lookup, TCP, TLS and HTTP/2 set-up together; 1 s by default.
+    /// Combined timeout for DNS lookup and the TCP, TLS and HTTP/2 handshakes. Defaults to 1 s.
     pub connect_timeout: Duration,
-    /// A connection is pinged when it is new, and with calls in flight whenever it was silent for this long. It is
-    /// closed when the answer takes longer than twice that and than four times what a slow one took lately, at most 8 s;
-    /// the first one may take longer if the connection before had none. 250 ms by default. Agents use seconds: they are many.
+    /// Keepalive period. Defaults to 250 ms. Agents use several seconds, because there are many of
+    /// them.
+    ///
+    /// A connection is pinged when it opens, and whenever in-flight calls receive nothing for this
+    /// long. It is closed if the ping times out. The timeout is four times the slowest recent round
+    /// trip, capped at 8 s, but at least twice this period. The first ping gets longer if the
+    /// previous connection never acknowledged one.
     pub keepalive: Duration,
-    /// A call gives up before its deadline once no replica at all could be connected to for this long; 3 s by
-    /// default, `None`: the deadline alone counts.
+    /// Fails a call before its deadline if no replica has accepted a connection for this long.
+    /// Defaults to 3 s. With `None`, only the deadline applies.
     pub unreachable_after: Option<Duration>,
 }
 
 impl ClientOptions {
-    /// The usual values: no token, plaintext, one connection a replica.
+    /// Returns the default options: no token, plaintext, and one connection per replica.
     pub fn new(clock: Clock, spawner: Arc<dyn Spawner>) -> Self {
         Self {
             token: None,
@@ -92,22 +99,24 @@ impl fmt::Debug for ClientOptions {
     }
 }
 
-/// What one call asks for.
+/// Settings for a single call.
 #[derive(Clone, Debug)]
 pub struct CallOptions {
-    /// Limit of the whole call, retries included; 30 s by default.
+    /// Timeout for the whole call, including retries. Defaults to 30 s.
     pub timeout: Duration,
-    /// Limit of one try of a call that is not [`PATIENT`](super::Rpc::PATIENT): after it the next replica is
-    /// asked under the same request id; 5 s by default. It doubles when all were asked.
+    /// Timeout for one attempt, after which the next replica is tried with the same request ID.
+    /// Defaults to 5 s and doubles after each round over all replicas. It does not apply to
+    /// long-running ([`PATIENT`](super::Rpc::PATIENT)) methods.
     pub attempt_timeout: Duration,
-    /// The id under which a retry takes effect once; none: minted for writes.
+    /// The request ID that makes retries idempotent. If `None`, an ID is generated for writes.
     pub request_id: Option<String>,
-    /// Read what the replica has, without asking the leader how far it should be.
+    /// Allows a stale read, which the replica serves without consulting the leader.
     pub stale: bool,
-    /// Ask the leader first although this is a read: it knows more of replicas and control loops.
+    /// Sends a read to the leader first. The leader has more information about replicas and
+    /// controllers.
     pub prefer_leader: bool,
-    /// Give up after so many tries, before the limit; any number by default. For clients that are many and have a
-    /// pace of their own.
+    /// Maximum number of attempts. Unlimited by default. Useful for large numbers of clients that
+    /// apply their own backoff.
     pub tries: u32,
 }
 
@@ -125,7 +134,7 @@ impl Default for CallOptions {
 }
 
 impl CallOptions {
-    /// The usual values with this limit of the whole call.
+    /// Returns the default options with the given timeout for the whole call.
     pub fn within(timeout: Duration) -> Self {
         Self { timeout, ..Self::default() }
     }

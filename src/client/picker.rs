@@ -4,25 +4,26 @@ use navarch_host::Instant;
 
 use super::{Balance, backoff::Backoff, replica::Replica};
 
-/// Most replicas a client keeps track of: a round's memory is one word.
+/// Maximum number of replicas per client, because a round tracks the tried replicas in a 64-bit
+/// mask.
 pub(super) const MAX_REPLICAS: usize = 64;
 
-/// No leader is known.
-const NOBODY: usize = usize::MAX;
+/// Sentinel index that means that no leader is known.
+const NO_LEADER: usize = usize::MAX;
 
-/// Chooses the replica to ask.
+/// Chooses the replica for each attempt.
 pub(super) struct Picker {
     replicas: Box<[Replica]>,
     balance: Balance,
-    /// Where the next round starts, or every round of a sticky client.
+    /// Index of the first replica of the next round. It is fixed for a sticky client.
     start: AtomicUsize,
-    /// From one replica to the next: by chance up or down, so that the clients of a dead replica spread over
-    /// both of its neighbours.
+    /// Step from one replica index to the next. Its direction is random, so that the clients of a
+    /// dead replica spread over both of its neighbors.
     stride: usize,
     leader: AtomicUsize,
 }
 
-/// Which replicas one pass over all of them has asked.
+/// Tracks which replicas have been tried in one round over all of them.
 pub(super) struct ReplicaRotation {
     start: usize,
     tried: u64,
@@ -30,7 +31,7 @@ pub(super) struct ReplicaRotation {
 }
 
 impl Picker {
-    /// `chance` is any random number.
+    /// Creates a picker. The random number `chance` selects the starting replica and the direction.
     pub(super) fn new(replicas: Box<[Replica]>, balance: Balance, chance: usize) -> Self {
         let count = replicas.len();
         let stride = if (chance / count).is_multiple_of(2) { 1 } else { count - 1 };
@@ -38,7 +39,7 @@ impl Picker {
             balance,
             start: AtomicUsize::new(chance % count),
             stride: stride.max(1),
-            leader: AtomicUsize::new(NOBODY),
+            leader: AtomicUsize::new(NO_LEADER),
             replicas,
         }
     }
@@ -47,7 +48,8 @@ impl Picker {
         &self.replicas
     }
 
-    /// Begins a call. `writes` follow the leader unless this client is sticky, `to_leader` always.
+    /// Starts a call's replica rotation. The leader goes first if `to_leader` is set, or if the
+    /// call is a write and the client is not sticky.
     pub(super) fn round(&self, writes: bool, to_leader: bool) -> ReplicaRotation {
         let start = match self.balance {
             Balance::EachCall => self.start.fetch_add(1, Ordering::Relaxed) % self.replicas.len(),
@@ -60,7 +62,8 @@ impl Picker {
         }
     }
 
-    /// The next replica to ask; `None` when the round has asked all, which begins a new one.
+    /// Returns the next replica to try. After all have been tried, returns `None` and starts a new
+    /// round.
     pub(super) fn next(&self, round: &mut ReplicaRotation, now: Instant) -> Option<usize> {
         let chosen = self.choose(round, now);
         match chosen {
@@ -86,8 +89,8 @@ impl Picker {
             .or_else(|| in_order().next())
     }
 
-    /// The pauses between the rounds of a call. Few clients may ask often, so that they meet a new leader soon;
-    /// a fleet's agents together would be a storm.
+    /// Returns the backoff between a call's rounds. Non-sticky clients are few and retry quickly to
+    /// find a new leader. Agents back off sooner, to avoid a retry storm.
     pub(super) fn backoff(&self) -> Backoff {
         Backoff::new(match self.balance {
             Balance::EachCall => 4,
@@ -95,26 +98,27 @@ impl Picker {
         })
     }
 
-    /// The replica that is believed to lead.
+    /// Returns the index of the presumed leader.
     pub(super) fn leader(&self) -> Option<usize> {
-        Some(self.leader.load(Ordering::Relaxed)).filter(|leader| *leader != NOBODY)
+        Some(self.leader.load(Ordering::Relaxed)).filter(|leader| *leader != NO_LEADER)
     }
 
-    /// Takes a hint; a leader that is none of the client's replicas is not followed, because a token goes only
-    /// where its owner said.
+    /// Records a leader hint. An address that is not a configured replica is never used, so that
+    /// the token is sent only to configured endpoints.
     pub(super) fn leader_is(&self, address: &str) {
         let known = self.leader();
         if known.is_some_and(|leader| *self.replicas[leader].address.name == *address) {
             return;
         }
         let index = self.replicas.iter().position(|replica| replica.address.matches(address));
-        self.leader.store(index.unwrap_or(NOBODY), Ordering::Relaxed);
+        self.leader.store(index.unwrap_or(NO_LEADER), Ordering::Relaxed);
     }
 
-    /// Notes that `index` cannot be the leader any more.
+    /// Clears the leader hint if it points to the replica at `index`.
     pub(super) fn not_leader(&self, index: usize) {
-        // Somebody may have learnt of a new one meanwhile: only this one is forgotten.
-        let _ = self.leader.compare_exchange(index, NOBODY, Ordering::Relaxed, Ordering::Relaxed);
+        // Use compare-and-swap, because a concurrent call may already have found a new leader.
+        let _ =
+            self.leader.compare_exchange(index, NO_LEADER, Ordering::Relaxed, Ordering::Relaxed);
     }
 }
 
@@ -132,7 +136,7 @@ mod tests {
         let replicas = (0..count)
             .map(|index| {
                 let address = Address::parse(&format!("r{index}:1"), false).unwrap();
-                Replica::new(address, 1, (clock.now(), balance.suspicion()))
+                Replica::new(address, 1, (clock.now(), balance.failure_cooldown()))
             })
             .collect();
         Picker::new(replicas, balance, chance)
@@ -147,9 +151,8 @@ mod tests {
     }
 
     proptest! {
-        /// Without it a round could skip a replica that would have answered, or ask one twice.
         #[test]
-        fn a_round_asks_every_replica_once_and_suspects_last(
+        fn round_tries_every_replica_once_and_failed_replicas_last(
             count in 1_usize..=MAX_REPLICAS,
             chance: usize,
             sticky: bool,
@@ -175,9 +178,8 @@ mod tests {
         }
     }
 
-    /// Without it each write would be relayed through a follower.
     #[test]
-    fn writes_go_to_the_leader_first_and_reads_take_turns() {
+    fn writes_go_to_the_leader_first_and_reads_are_round_robin() {
         let clock = clock();
         let picker = picker(3, Balance::EachCall, 0, &clock);
         picker.leader_is("r2:1");
@@ -190,9 +192,9 @@ mod tests {
         assert_eq!(order(&picker, picker.round(false, true), clock.now())[0], 2);
     }
 
-    /// Without it a token would be sent wherever a replica points.
+    /// Following the hint would send the token to an unconfigured address.
     #[test]
-    fn a_leader_outside_the_list_is_not_followed() {
+    fn leader_hint_outside_configured_replicas_is_ignored() {
         let picker = picker(3, Balance::EachCall, 0, &clock());
         picker.leader_is("r1:1");
         picker.leader_is("elsewhere:1");
@@ -204,9 +206,8 @@ mod tests {
         assert_eq!(picker.leader(), None);
     }
 
-    /// Without it a fleet's agents would all move to the same neighbour of a dead replica.
     #[test]
-    fn sticky_clients_keep_their_replica_and_spread_over_the_others() {
+    fn sticky_clients_keep_their_replica_and_fail_over_evenly() {
         let clock = clock();
         let mut seconds = BTreeSet::new();
         for chance in 0..6 {

@@ -13,10 +13,10 @@ use super::{
     slot::{Dialler, Slot},
 };
 
-/// How often the time in which a replica that failed is tried last doubles, once with each failure in a row.
+/// Maximum number of times that a replica's failure cooldown doubles, once per consecutive failure.
 const MAX_DOUBLINGS: u32 = 3;
 
-/// A replica as a client sees it: its address, its connections, and how it behaved lately.
+/// The client's view of a replica: its address, connections and recent failures.
 pub(super) struct Replica {
     pub(super) address: Address,
     slots: Box<[Slot]>,
@@ -25,11 +25,12 @@ pub(super) struct Replica {
 }
 
 impl Replica {
-    /// After a failure it is tried last for as long as `suspicion`, and up to eight times as long after several in a row.
+    /// Creates a replica that is tried last for `failure_cooldown` after a failure, and for up to
+    /// eight times as long after consecutive failures.
     pub(super) fn new(
         address: Address,
         connections: usize,
-        (origin, suspicion): (Instant, Duration),
+        (origin, failure_cooldown): (Instant, Duration),
     ) -> Self {
         Self {
             address,
@@ -37,14 +38,14 @@ impl Replica {
             turn: AtomicUsize::new(0),
             health: Health {
                 origin,
-                suspicion,
+                failure_cooldown,
                 suspect_until_ms: AtomicU64::new(0),
                 failures: AtomicU32::new(0),
             },
         }
     }
 
-    /// An open connection, opened now if there is none.
+    /// Returns an open connection to the replica, connecting first if needed.
     pub(super) async fn connection(&self, dialler: &Arc<Dialler>) -> Result<Connection, TryError> {
         let turn = match self.slots.len() {
             1 => 0,
@@ -53,26 +54,27 @@ impl Replica {
         self.slots[turn].connection(&self.address, dialler).await
     }
 
-    /// Whether it failed so lately that others should be tried first.
+    /// Returns whether the replica is in its failure cooldown, so that others should be tried
+    /// first.
     pub(super) fn is_suspect(&self, now: Instant) -> bool {
         self.health.is_suspect(now)
     }
 
-    /// Notes that it answered.
+    /// Records a response from the replica, which ends its cooldown.
     pub(super) fn succeeded(&self) {
         self.health.succeeded();
     }
 
-    /// Notes that it could not be used.
+    /// Records a failed attempt, which starts the replica's cooldown.
     pub(super) fn failed(&self, now: Instant) {
         self.health.failed(now);
     }
 }
 
-/// How a replica behaved lately.
+/// A replica's consecutive failures and cooldown state.
 struct Health {
     origin: Instant,
-    suspicion: Duration,
+    failure_cooldown: Duration,
     suspect_until_ms: AtomicU64,
     failures: AtomicU32,
 }
@@ -84,7 +86,8 @@ impl Health {
     }
 
     fn succeeded(&self) {
-        // Nearly always there is nothing to forget; a load is cheaper than a store on a shared line.
+        // Check before writing: the value is almost always zero, and a load is cheaper than a store
+        // to a shared cache line.
         if self.suspect_until_ms.load(Ordering::Relaxed) != 0 {
             self.suspect_until_ms.store(0, Ordering::Relaxed);
             self.failures.store(0, Ordering::Relaxed);
@@ -92,12 +95,12 @@ impl Health {
     }
 
     fn failed(&self, now: Instant) {
-        // Many calls in flight fail together with their connection: that is one failure.
+        // All in-flight calls fail together when a connection breaks. Count them as one failure.
         if self.is_suspect(now) {
             return;
         }
         let doublings = self.failures.fetch_add(1, Ordering::Relaxed).min(MAX_DOUBLINGS);
-        let until = self.ms(now + self.suspicion * (1 << doublings));
+        let until = self.ms(now + self.failure_cooldown * (1 << doublings));
         self.suspect_until_ms.store(until, Ordering::Relaxed);
     }
 
@@ -112,9 +115,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a dead replica would be asked first again at once, or never again.
     #[tokio::test]
-    async fn suspicion_doubles_three_times_and_ends_with_an_answer() {
+    async fn failure_cooldown_doubles_three_times_and_resets_on_success() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let begun = (clock.now(), Duration::from_secs(1));

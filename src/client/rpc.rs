@@ -1,9 +1,10 @@
-//! Every unary method of the public services as a type, so that one generic call serves them all.
+//! Defines a type for every unary method of the public services, so that one generic function can
+//! call them all.
 
 use navarch_proto::api;
 use prost::Message;
 
-/// A unary method: what goes in, what comes out, and how it may be carried.
+/// Describes a unary RPC method: its message types and how the client must send it.
 pub trait Rpc {
     /// The request message.
     type Request: Message + Default;
@@ -11,14 +12,16 @@ pub trait Rpc {
     type Response: Message + Default;
     /// The path of the method, like `/navarch.ControlPlaneService/GetNode`.
     const PATH: &'static str;
-    /// Whether the call enters the log: then it goes to the leader first and carries a request id.
+    /// Whether the method writes to the Raft log. A write goes to the leader first and carries a
+    /// request ID.
     const WRITES: bool;
-    /// Whether the call may rightly take all of its deadline, so that silence tells nothing about the replica.
+    /// Whether the method is long-running. Such a call may use its whole deadline, so a slow
+    /// response does not mean that the replica has failed.
     const PATIENT: bool;
 }
 
 macro_rules! methods {
-    ($($service:literal { $($name:ident($request:ident) -> $response:ident: $writes:literal, $patient:literal;)+ })+) => {$($(
+    ($($service:literal { $($name:ident($request:ident) -> $response:ident: $writes:literal, $long_running:literal;)+ })+) => {$($(
         #[doc = concat!("`/navarch.", $service, "/", stringify!($name), "`.")]
         #[derive(Clone, Copy, Debug)]
         pub struct $name;
@@ -28,17 +31,18 @@ macro_rules! methods {
             type Response = api::$response;
             const PATH: &'static str = concat!("/navarch.", $service, "/", stringify!($name));
             const WRITES: bool = $writes;
-            const PATIENT: bool = $patient;
+            const PATIENT: bool = $long_running;
         }
     )+)+
 
-        /// The paths of all methods above, for tests against the descriptors.
+        /// The paths of all methods, for comparison with the protobuf descriptors.
         #[cfg(test)]
         const PATHS: &[&str] = &[$($($name::PATH,)+)+];
     };
 }
 
-// Columns: whether the call enters the log, and whether it may take all of its deadline.
+// The two flags are `WRITES` (the method writes to the Raft log) and `PATIENT` (it is
+// long-running).
 methods! {
     "ControlPlaneService" {
         RegisterNode(RegisterNodeRequest) -> RegisterNodeResponse: true, false;
@@ -110,9 +114,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a method added to the protos, or misspelt here, is missed until a user calls it.
     #[test]
-    fn every_unary_method_of_the_public_services_is_here() {
+    fn rpc_types_cover_every_unary_method_in_the_protos() {
         let descriptors = FileDescriptorSet::decode(navarch_proto::DESCRIPTORS).unwrap();
         let mut declared = BTreeSet::new();
         for file in descriptors.file.iter().filter(|file| file.package() == "navarch") {

@@ -2,11 +2,11 @@ use std::{sync::Arc, time::Duration};
 
 use super::{picker::Picker, slot::Dialler};
 
-/// What all clones of a client, and its calls, share.
+/// State shared by all clones of a client and their calls.
 pub(super) struct Inner {
     pub(super) picker: Picker,
     pub(super) dialler: Arc<Dialler>,
     pub(super) unreachable_after: Option<Duration>,
-    /// All replicas for messages, comma-separated.
+    /// The comma-separated list of replicas, for error messages.
     pub(super) endpoints: String,
 }

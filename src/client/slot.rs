@@ -16,7 +16,7 @@ use super::{
     error::TryError,
 };
 
-/// What is needed to connect to any replica.
+/// The settings and resources for connecting to replicas.
 pub(super) struct Dialler {
     pub(super) tls: Option<Arc<ClientConfig>>,
     pub(super) clock: Clock,
@@ -26,10 +26,10 @@ pub(super) struct Dialler {
     pub(super) keepalive: Duration,
 }
 
-/// The result of a dial, for all calls that wait for it.
+/// A pending connection attempt, shared by all calls that wait for it.
 type Dial = Shared<oneshot::Receiver<Result<Connection, TryError>>>;
 
-/// Room for one connection.
+/// Holds at most one connection to a replica, and reconnects on demand.
 #[derive(Clone, Default)]
 pub(super) struct Slot(Arc<Mutex<State>>);
 
@@ -37,25 +37,26 @@ pub(super) struct Slot(Arc<Mutex<State>>);
 struct State {
     connection: Option<Connection>,
     dial: Option<Dial>,
-    /// How often in a row a connection was given up before its first answer.
-    hasty: u32,
+    /// Number of consecutive connections that were abandoned before their first ping was
+    /// acknowledged.
+    early_closes: u32,
 }
 
 impl State {
-    /// What the connection to be opened gets, by what became of the one before.
+    /// Returns the keepalive settings for a new connection, based on how the previous one ended.
     fn next_keepalive(&mut self, period: Duration) -> Keepalive {
-        self.hasty = match self.connection.take() {
-            Some(before) if before.was_hasty() => self.hasty.saturating_add(1),
+        self.early_closes = match self.connection.take() {
+            Some(before) if before.was_abandoned_early() => self.early_closes.saturating_add(1),
             Some(_) => 0,
-            // The dial before this one did not connect.
-            None => self.hasty,
+            // The previous dial failed, so the count is unchanged.
+            None => self.early_closes,
         };
-        Keepalive::after(period, self.hasty)
+        Keepalive::after(period, self.early_closes)
     }
 }
 
 impl Slot {
-    /// An open connection, opened now if there is none.
+    /// Returns the slot's open connection, connecting first if needed.
     pub(super) async fn connection(
         &self,
         address: &Address,
@@ -76,11 +77,12 @@ impl Slot {
                 }
             }
         };
-        dial.await.unwrap_or_else(|_| Err(TryError::Connect("the runtime has ended".into())))
+        dial.await.unwrap_or_else(|_| Err(TryError::Connect("the runtime has shut down".into())))
     }
 
-    /// Dials in a task of its own, which outlives the call that needed the connection. If that call's deadline ended the
-    /// dial, the next call in line would begin anew with even less time, and under load none would ever connect.
+    /// Connects in a separate task that outlives the triggering call. If that call's deadline
+    /// canceled the dial, the next waiting call would start over with even less time, and under
+    /// load none would ever connect.
     fn start_dial(&self, address: Address, dialler: Arc<Dialler>, keepalive: Keepalive) -> Dial {
         let (sender, receiver) = oneshot::channel();
         let (slot, spawner) = (self.clone(), Arc::clone(&dialler.spawner));
@@ -93,7 +95,7 @@ impl Slot {
             let mut state = slot.state();
             (state.connection, state.dial) = (result.as_ref().ok().cloned(), None);
             drop(state);
-            // No call may be waiting any more: the connection is there for the next one.
+            // All waiting calls may have timed out. The connection is kept for the next call.
             let _ = sender.send(result);
         });
         receiver.shared()
@@ -124,7 +126,8 @@ async fn dial(
     opened.map_err(|error| TryError::Connect(error.to_string().into()))
 }
 
-/// Tells what no further try will make better: a certificate, and a port that speaks no TLS.
+/// Converts a TLS handshake error, identifying the permanent cases: an untrusted certificate and a
+/// plaintext port.
 fn refused_by_tls(error: io::Error) -> TryError {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     match cause {
@@ -132,7 +135,9 @@ fn refused_by_tls(error: io::Error) -> TryError {
             TryError::Untrusted(format!("{reason:?}").into())
         }
         Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            TryError::WrongScheme("it speaks no TLS: write http:// before the address, or nothing")
+            TryError::WrongScheme(
+                "the server does not use TLS: prefix its address with http://, or omit the scheme",
+            )
         }
         _ => error.into(),
     }

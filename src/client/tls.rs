@@ -9,11 +9,12 @@ use rustls::{
 
 use super::{ClientError, ClientOptions};
 
-/// Where Linux distributions keep the authorities that they trust.
-const SYSTEM_AUTHORITIES: [&str; 3] =
+/// Paths of the system CA bundle on common Linux distributions.
+const SYSTEM_CA_BUNDLES: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// The TLS configuration for the `https` endpoints of a client, `endpoint` being one of them.
+/// Builds the TLS configuration for a client's `https` endpoints. `endpoint` is used only in error
+/// messages.
 pub(super) fn client_config(
     options: &ClientOptions,
     endpoint: &str,
@@ -27,20 +28,20 @@ pub(super) fn client_config(
             .with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
             .with_no_client_auth()
     } else {
-        let file = options.ca_file.clone().or_else(system_authorities);
+        let file = options.ca_file.clone().or_else(system_ca_bundle);
         let file =
             file.ok_or_else(|| ClientError::NoAuthorities { endpoint: endpoint.to_owned() })?;
-        builder.with_root_certificates(authorities(&file)?).with_no_client_auth()
+        builder.with_root_certificates(load_root_store(&file)?).with_no_client_auth()
     };
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))
 }
 
-fn system_authorities() -> Option<PathBuf> {
-    SYSTEM_AUTHORITIES.iter().map(PathBuf::from).find(|path| path.is_file())
+fn system_ca_bundle() -> Option<PathBuf> {
+    SYSTEM_CA_BUNDLES.iter().map(PathBuf::from).find(|path| path.is_file())
 }
 
-fn authorities(path: &Path) -> Result<RootCertStore, ClientError> {
+fn load_root_store(path: &Path) -> Result<RootCertStore, ClientError> {
     let wrong = |problem: String| ClientError::CaFile { path: path.to_owned(), problem };
     let mut store = RootCertStore::empty();
     for certificate in
@@ -50,12 +51,13 @@ fn authorities(path: &Path) -> Result<RootCertStore, ClientError> {
         store.add(certificate).map_err(|error| wrong(error.to_string()))?;
     }
     if store.is_empty() {
-        return Err(wrong("it holds no certificate".to_owned()));
+        return Err(wrong("it contains no certificate".to_owned()));
     }
     Ok(store)
 }
 
-/// What `--insecure` asks for: whoever answers is believed, though the handshake itself is checked.
+/// The verifier for `--insecure`. It accepts any server certificate but still checks handshake
+/// signatures.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 

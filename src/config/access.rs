@@ -1,23 +1,24 @@
 use super::section::Section;
 
-/// Whom a replica answers without a token: `server.require_token` and `server.metrics`.
+/// A replica's access settings: `server.require_token` and `server.metrics`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AccessConfig {
-    /// Nobody, but for probes. Without it everybody is an admin where `NAVARCH_AUTH_TOKEN` is not set.
+    /// Whether every request except probes needs a token. If this is off and `NAVARCH_AUTH_TOKEN`
+    /// is unset, every caller is an admin.
     pub require_token: bool,
-    /// What it tells those who read `/metrics`.
+    /// Access mode of `/metrics`.
     pub metrics: MetricsAccess,
 }
 
-/// Who may read what of `/metrics`.
+/// Access modes for the `/metrics` endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MetricsAccess {
-    /// Anybody all of it.
+    /// All metrics are public.
     #[default]
     Open,
-    /// Anybody what names no node.
+    /// Metrics are public, except for series that name a node.
     Anonymous,
-    /// Those who may read the whole fleet.
+    /// Metrics require a token with read access to the whole fleet.
     Token,
 }
 
@@ -38,9 +39,8 @@ mod tests {
     use super::*;
     use crate::{load::parse_whole, mistakes_test::refusal};
 
-    /// Without it a replica that was to ask for tokens would admit everybody.
     #[test]
-    fn both_keys_arrive() {
+    fn require_token_and_metrics_access_are_parsed() {
         let access = |text: &str| parse_whole(text, "f.yaml").unwrap().1.access;
         let both = AccessConfig { require_token: true, metrics: MetricsAccess::Token };
         assert_eq!(access("server: {require_token: true, metrics: token}"), both);

@@ -1,15 +1,15 @@
 use std::net::IpAddr;
 
-/// A `HOST:PORT`; the host may be empty for all interfaces.
+/// A `HOST:PORT` address. An empty host means all interfaces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Address {
-    /// A name or an IP address, IPv6 without brackets.
+    /// A host name or an IP address. IPv6 addresses have no brackets.
     pub(crate) host: String,
     pub(crate) port: u16,
 }
 
 impl Address {
-    /// Reads `host:port`, `:port` or `[ipv6]:port`.
+    /// Parses `host:port`, `:port` or `[ipv6]:port`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let shape = || {
             format!("`{text}` is not an address: write `HOST:PORT`, or `:PORT` for all interfaces")
@@ -33,20 +33,20 @@ impl Address {
         Ok(Self { host: host.to_owned(), port })
     }
 
-    /// Whether only this machine can be meant.
+    /// Returns whether the host is `localhost` or a loopback address.
     pub(crate) fn is_loopback(&self) -> bool {
         let ip = self.host.parse::<IpAddr>();
         self.host == "localhost" || ip.is_ok_and(|ip| ip.is_loopback())
     }
 
-    /// Whether others could connect to it: it names one host and one port.
+    /// Returns whether the address has a specific host and port, so that peers can connect to it.
     pub(crate) fn is_reachable(&self) -> bool {
         let ip = self.host.parse::<IpAddr>();
         !self.host.is_empty() && self.port != 0 && !ip.is_ok_and(|ip| ip.is_unspecified())
     }
 }
 
-/// Checks an `http://` or `https://` URL.
+/// Checks that `text` is an `http://` or `https://` URL.
 pub(crate) fn check_url(text: &str) -> Result<(), String> {
     let uri =
         text.parse::<http::Uri>().map_err(|error| format!("`{text}` is not a URL: {error}"))?;
@@ -61,9 +61,8 @@ pub(crate) fn check_url(text: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    /// Without it a wrong address would be found when a replica fails to listen, far from its line.
     #[test]
-    fn addresses() {
+    fn address_parser_accepts_host_port_and_rejects_malformed_input() {
         for (text, host, port) in [
             (":50051", "", 50051),
             ("127.0.0.1:1", "127.0.0.1", 1),
@@ -89,9 +88,8 @@ mod tests {
         }
     }
 
-    /// Without it peers could be told to connect to `0.0.0.0`, or speak plaintext over a network.
     #[test]
-    fn loopback_and_reachable() {
+    fn addresses_are_classified_as_loopback_and_reachable() {
         for (text, loopback, reachable) in [
             (":1", false, false),
             ("0.0.0.0:1", false, false),
@@ -111,9 +109,8 @@ mod tests {
         }
     }
 
-    /// Without it a mistyped URL would be found only when a machine is to be bought or drained.
     #[test]
-    fn urls() {
+    fn check_url_accepts_only_http_and_https_urls_with_a_host() {
         for text in
             ["http://127.0.0.1:8080", "https://cloud.example.org/api", "http://[::1]:1/x?y=z"]
         {

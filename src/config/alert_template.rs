@@ -1,48 +1,49 @@
 use serde_json::{Value, json};
 
-/// What is sent where the configuration has no template.
-const USUAL: &str = r#"{"key": "{{key}}", "status": "{{status}}", "subject": "{{subject}}", "text": "{{text}}", "since": "{{since}}", "cluster": "{{cluster}}"}"#;
+/// The alert template used if none is configured.
+const DEFAULT_TEMPLATE: &str = r#"{"key": "{{key}}", "status": "{{status}}", "subject": "{{subject}}", "text": "{{text}}", "since": "{{since}}", "cluster": "{{cluster}}"}"#;
 
-/// JSON with places: each text in it is filled in by itself, so that whatever a message says stays text.
+/// A JSON alert payload with `{{placeholders}}`. Each string is expanded separately, so substituted
+/// text cannot alter the JSON structure.
 #[derive(Clone, Debug)]
 pub struct AlertTemplate(Value);
 
-const PLACES: [&str; 8] =
+const PLACEHOLDERS: [&str; 8] =
     ["key", "status", "action", "subject", "text", "text_escaped", "since", "cluster"];
 
 impl AlertTemplate {
-    /// Reads it; empty: the usual one.
+    /// Parses and validates a template. An empty string selects the default template.
     ///
     /// # Errors
     ///
-    /// What is wrong with it, for people.
+    /// Returns a message if the JSON is invalid or contains an unknown placeholder.
     pub fn read(text: &str) -> Result<Self, String> {
-        let text = if text.trim().is_empty() { USUAL } else { text };
+        let text = if text.trim().is_empty() { DEFAULT_TEMPLATE } else { text };
         let value: Value =
-            serde_json::from_str(text).map_err(|error| format!("is no JSON: {error}"))?;
+            serde_json::from_str(text).map_err(|error| format!("is not valid JSON: {error}"))?;
         let check = |text: &str| match text.split("{{").skip(1).find_map(unknown) {
             None => Ok(text.to_owned()),
-            Some(place) => Err(format!(
-                "`{{{{{place}}}}}` is no place; there are {}",
-                PLACES.map(|place| format!("{{{{{place}}}}}")).join(", ")
+            Some(name) => Err(format!(
+                "`{{{{{name}}}}}` is not a placeholder; valid placeholders are {}",
+                PLACEHOLDERS.map(|name| format!("{{{{{name}}}}}")).join(", ")
             )),
         };
         each_text(value, &check).map(Self)
     }
 
-    /// The JSON with each text as `change` makes it.
+    /// Returns the template's JSON with `change` applied to every string value.
     pub fn filled<E>(&self, change: &impl Fn(&str) -> Result<String, E>) -> Result<Value, E> {
         each_text(self.0.clone(), change)
     }
 }
 
-/// A place that there is not.
+/// Returns the name of the placeholder at the start of `part` if it is unknown or unterminated.
 fn unknown(part: &str) -> Option<String> {
-    let place = part.split_once("}}").map_or(part, |(place, _)| place).trim();
-    (!PLACES.contains(&place) || !part.contains("}}")).then(|| place.to_owned())
+    let name = part.split_once("}}").map_or(part, |(name, _)| name).trim();
+    (!PLACEHOLDERS.contains(&name) || !part.contains("}}")).then(|| name.to_owned())
 }
 
-/// The same JSON with each text in it as `change` makes it; names of fields stay.
+/// Applies `change` to every string value in `value`. Object keys are unchanged.
 fn each_text<E>(value: Value, change: &impl Fn(&str) -> Result<String, E>) -> Result<Value, E> {
     Ok(match value {
         Value::String(text) => json!(change(&text)?),
@@ -61,17 +62,16 @@ fn each_text<E>(value: Value, change: &impl Fn(&str) -> Result<String, E>) -> Re
 mod tests {
     use super::*;
 
-    /// Without it a slip would be found when the first alert is due.
     #[test]
-    fn a_template_is_checked_before_it_is_used() {
+    fn alert_template_rejects_invalid_json_and_unknown_placeholders() {
         assert!(AlertTemplate::read("").is_ok());
-        for (wrong, said) in [
-            ("{\"a\": ", "no JSON"),
-            (r#"{"a": "{{txt}}"}"#, "`{{txt}}` is no place"),
-            (r#"["{{text"]"#, "is no place"),
+        for (wrong, expected) in [
+            ("{\"a\": ", "not valid JSON"),
+            (r#"{"a": "{{txt}}"}"#, "`{{txt}}` is not a placeholder"),
+            (r#"["{{text"]"#, "is not a placeholder"),
         ] {
             let error = AlertTemplate::read(wrong).unwrap_err();
-            assert!(error.contains(said), "{error}");
+            assert!(error.contains(expected), "{error}");
         }
     }
 }

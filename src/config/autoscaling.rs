@@ -31,22 +31,23 @@ pub(super) const WINDOW_KEYS: [&str; 5] = ["days", "start", "end", "min_nodes", 
 const DAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-/// Names of zones without summer time that people write for a place that has it, and such a place.
+/// Time zones without daylight saving time that are often used by mistake, each with the zone that
+/// was probably intended.
 const FIXED_ZONES: [(&str, &str); 2] = [("EST", "America/New_York"), ("MST", "America/Denver")];
 
-/// Nodes of one window.
+/// Upper bound for a schedule window's node counts.
 const MAX_NODES: u32 = 1_000_000;
-/// Strategies within strategies.
+/// Maximum nesting depth of autoscaling strategies.
 const MAX_DEPTH: usize = 8;
 
-/// A pool's limits, which windows take that do not say their own.
+/// A pool's node limits, which are the defaults for its schedule windows.
 #[derive(Clone, Copy)]
 pub(crate) struct Limits {
     pub(crate) min: u32,
     pub(crate) max: u32,
 }
 
-/// Reads the strategy under `key`; none if the key is absent.
+/// Reads the autoscaling strategy under `key`. Returns `None` if the key is absent.
 pub(crate) fn read(parent: &Section<'_>, key: &str, limits: Limits) -> Option<Autoscaling> {
     read_nested(parent.section(key, &KEYS)?, limits, 0)
 }
@@ -93,16 +94,20 @@ fn reactive(section: &Section<'_>) -> Reactive {
     };
     let (up, down) = (reactive.scale_up_at, reactive.scale_down_at);
     if section.has("scale_up_at") && up > 0.0 && up <= 1.0 {
-        let message =
-            format!("{up} is less than 1 %: utilisation is in percent; is it {}?", up * 100.0);
+        let message = format!(
+            "{up} is less than 1 %: utilization is in percent; did you mean {}?",
+            up * 100.0
+        );
         section.warning("scale_up_at", message);
     }
     let key = if section.has("scale_down_at") { "scale_down_at" } else { "scale_up_at" };
     if down > up {
         section.problem(key, format!("`scale_down_at` ({down}) is above `scale_up_at` ({up})"));
     } else if section.has(key) && down.total_cmp(&up).is_eq() {
-        section
-            .warning(key, "`scale_down_at` equals `scale_up_at`: the pool will never be at rest");
+        section.warning(
+            key,
+            "`scale_down_at` equals `scale_up_at`: the pool size will never stabilize",
+        );
     }
     reactive
 }
@@ -110,7 +115,7 @@ fn reactive(section: &Section<'_>) -> Reactive {
 fn queue(section: &Section<'_>) -> Queue {
     let jobs_per_node = section.whole("jobs_per_node", 0..=1_000_000).unwrap_or(10);
     if jobs_per_node == 0 {
-        section.warning("jobs_per_node", "0 makes the pool stay at the size it has");
+        section.warning("jobs_per_node", "0 keeps the pool at its current size");
     }
     Queue { jobs_per_node }
 }
@@ -129,8 +134,9 @@ fn scheduled(section: &Section<'_>, limits: Limits, depth: usize) -> Scheduled {
             format!("`{time_zone}` is not a time zone; write an IANA name such as `Europe/Berlin`");
         section.problem("time_zone", message);
     }
-    if let Some((_, place)) = FIXED_ZONES.iter().find(|(zone, _)| *zone == time_zone) {
-        let message = format!("`{time_zone}` has no summer time; `{place}` has");
+    if let Some((_, suggestion)) = FIXED_ZONES.iter().find(|(zone, _)| *zone == time_zone) {
+        let message =
+            format!("`{time_zone}` has no daylight saving time; did you mean `{suggestion}`?");
         section.warning("time_zone", message);
     }
     Scheduled {
@@ -156,7 +162,7 @@ fn read_window(window: &Section<'_>, limits: Limits) -> Window {
         && start == end
     {
         let message = format!(
-            "`start` and `end` are both {start}, which is no time at all; the whole day is 0 to 24"
+            "`start` and `end` are both {start}, so the window is empty; the whole day is 0 to 24"
         );
         window.problem("end", message);
     }
@@ -175,7 +181,7 @@ fn read_window(window: &Section<'_>, limits: Limits) -> Window {
     }
 }
 
-/// Full lower-case names; no day means every day.
+/// Reads a window's days as full lowercase names. An empty list means every day.
 fn read_days(window: &Section<'_>) -> Vec<String> {
     let mut days: Vec<String> = Vec::new();
     for given in window.texts("days").unwrap_or_default() {
@@ -207,8 +213,10 @@ fn predictive(section: &Section<'_>, limits: Limits, depth: usize) -> Predictive
 fn composite(section: &Section<'_>, limits: Limits, depth: usize) -> Composite {
     let key = if section.has("autoscalers") { "autoscalers" } else { "strategies" };
     if key == "autoscalers" && section.has("strategies") {
-        section
-            .problem("strategies", "given beside `autoscalers`, its other name; keep one of them");
+        section.problem(
+            "strategies",
+            "is an alias of `autoscalers`, which is also set; keep only one of them",
+        );
     }
     let members = section.sections(key, &KEYS);
     if members.is_empty() {

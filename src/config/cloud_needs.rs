@@ -1,38 +1,39 @@
-//! What a cloud takes of a pool, told before an order is refused.
+//! Warnings for pool settings that a cloud provider would reject at launch time.
 
 use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 
 use super::section::Section;
 
-/// Warns of a pool whose orders one of its clouds would refuse, or take only in part.
+/// Warns if one of the pool's providers would reject its launch requests or ignore part of them.
 pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[ProviderSpec]) {
     for entry in &pool.providers {
         let Some(spec) = providers.iter().find(|spec| spec.name == entry.name) else { continue };
-        if let Some(message) = of_keys(pool, spec) {
+        if let Some(message) = ssh_key_warning(pool, spec) {
             section.warning("ssh_keys", message);
         }
-        if let Some(message) = of_place(pool, entry, spec) {
+        if let Some(message) = region_warning(pool, entry, spec) {
             section.warning("region", message);
         }
     }
 }
 
-fn of_keys(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
+fn ssh_key_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
     let name = &spec.name;
     let names = || pool.ssh_keys.iter().filter(|key| !key.contains(':'));
     match (spec.r#type.as_str(), names().count()) {
         ("lambda", 0) => Some(format!(
-            "`{name}` refuses orders without an SSH key; give the name of one that the account has"
+            "`{name}` rejects launch requests without an SSH key; specify the name of a key in \
+             the account"
         )),
         ("lambda" | "aws", 2..) => {
             let first = names().next()?;
-            Some(format!("`{name}` takes one SSH key: its machines get `{first}` alone"))
+            Some(format!("`{name}` supports only one SSH key: its machines get only `{first}`"))
         }
         _ => None,
     }
 }
 
-fn of_place(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
+fn region_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
     let has_region =
         !(pool.region.is_empty() && entry.regions.is_empty() && spec.region.is_empty());
     let has_zone = !(pool.zones.is_empty() && spec.zone.is_empty());
@@ -42,7 +43,9 @@ fn of_place(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Optio
         _ => false,
     };
     let name = &spec.name;
-    lacks.then(|| format!("`{name}` refuses orders without a region; set one here or for `{name}`"))
+    lacks.then(|| {
+        format!("`{name}` rejects launch requests without a region; set one here or for `{name}`")
+    })
 }
 
 #[cfg(test)]
@@ -56,24 +59,23 @@ mod tests {
         parse(&text, "navarch.yaml").unwrap().warnings
     }
 
-    /// Without it a pool would be valid, and the cloud would refuse each of its orders.
     #[test]
-    fn what_a_cloud_refuses_is_told_before() {
+    fn missing_cloud_requirements_produce_warnings() {
         let table = [
             ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a]", None),
             ("type: lambda, api_key_env: K, region: eu", "", Some("without an SSH key")),
             ("type: lambda, api_key_env: K", ", ssh_keys: [a]", Some("without a region")),
-            ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a, b]", Some("`a` alone")),
+            ("type: lambda, api_key_env: K, region: eu", ", ssh_keys: [a, b]", Some("only `a`")),
             ("type: gcp, project: p", ", ssh_keys: [a, b]", Some("without a region")),
             ("type: gcp, project: p", ", region: us-east1", None),
             ("type: gcp, project: p, zone: us-east1-b", "", None),
             ("type: aws", ", region: us-east-1", None),
-            ("type: aws", ", region: us-east-1, ssh_keys: [a, b]", Some("`a` alone")),
+            ("type: aws", ", region: us-east-1, ssh_keys: [a, b]", Some("only `a`")),
         ];
         for (provider, pool, wanted) in table {
-            let seen = warnings(provider, pool);
-            assert_eq!(seen.len(), usize::from(wanted.is_some()), "{provider}{pool}: {seen:?}");
-            assert!(wanted.is_none_or(|text| seen[0].contains(text)), "{seen:?}");
+            let actual = warnings(provider, pool);
+            assert_eq!(actual.len(), usize::from(wanted.is_some()), "{provider}{pool}: {actual:?}");
+            assert!(wanted.is_none_or(|text| actual[0].contains(text)), "{actual:?}");
         }
     }
 }

@@ -1,30 +1,30 @@
-//! What only providers of some types read.
+//! Provider options that apply only to some provider types.
 
 use std::collections::BTreeMap;
 
 use super::{address::check_url, section::Section, values::Zero};
 
-/// How a key is written.
+/// The value type of a provider option.
 #[derive(Clone, Copy)]
 enum Shape {
     Text,
-    /// One of these.
+    /// One of the listed strings.
     Choice(&'static [&'static str]),
     Url,
-    /// Gigabytes of a disk.
+    /// A disk size in gigabytes.
     Size,
-    /// Launches a minute.
+    /// A number of launches per minute.
     Rate,
-    /// Kept in milliseconds.
+    /// A duration, stored in milliseconds.
     Duration,
-    /// Names without commas.
+    /// A list of names that contain no commas.
     List,
     Map,
-    /// Names with US dollars an hour.
+    /// A map from names to prices in US dollars per hour.
     Prices,
 }
 
-/// Every such key.
+/// Every type-specific provider option, with its value type.
 const SHAPES: [(&str, Shape); 31] = [
     ("regions", Shape::List),
     ("image", Shape::Text),
@@ -59,13 +59,13 @@ const SHAPES: [(&str, Shape); 31] = [
     ("schedule_timeout", Shape::Duration),
 ];
 
-/// Gigabytes of a disk.
+/// Allowed disk sizes, in gigabytes.
 const SIZES: std::ops::RangeInclusive<u32> = 1..=65_536;
 
 const RATES: std::ops::RangeInclusive<u32> = 1..=60_000;
 
-/// Reads those of `keys` that are such ones, as the fleet state keeps them: a list with commas, and an entry of a block as
-/// `BLOCK.NAME`.
+/// Reads the type-specific options among `keys` into the flat form that the fleet state stores.
+/// Lists are comma-separated, and map entries use the key `BLOCK.NAME`.
 pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, String> {
     let mut options = BTreeMap::new();
     for (key, shape) in SHAPES.into_iter().filter(|(key, _)| keys.contains(key) && section.has(key))
@@ -98,7 +98,7 @@ pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, Str
 
 fn list(section: &Section<'_>, key: &str, items: &[String]) -> String {
     if let Some(item) = items.iter().find(|item| item.contains(',')) {
-        section.problem(key, format!("`{item}`: write each name as an item of its own"));
+        section.problem(key, format!("`{item}`: write each name as a separate list item"));
     }
     items.join(",")
 }
@@ -107,7 +107,8 @@ fn check_entry(section: &Section<'_>, (key, shape): (&str, Shape), (name, value)
     let is_price =
         |text: &str| text.parse().is_ok_and(|price: f64| price.is_finite() && price > 0.0);
     if matches!(shape, Shape::Prices) && !is_price(value) {
-        section.problem(key, format!("`{name}: {value}`: expected US dollars an hour, like 12.5"));
+        section
+            .problem(key, format!("`{name}: {value}`: expected US dollars per hour, such as 12.5"));
     }
 }
 
@@ -115,9 +116,8 @@ fn check_entry(section: &Section<'_>, (key, shape): (&str, Shape), (name, value)
 mod tests {
     use crate::{mistakes_test::refusal, parse};
 
-    /// Without it what a cloud needs would be read and not arrive, or a price be no number.
     #[test]
-    fn a_clouds_own_keys_arrive() {
+    fn cloud_specific_options_are_flattened_and_validated() {
         let text = "providers: {a: {type: aws, region: us-east-1, subnets: {us-east-1a: subnet-1}, security_groups: [sg-1, sg-2], \
                     disk_gb: 200, prices: {p5.48xlarge: 55.04}, mode: observe}}";
         let options = parse(text, "f.yaml").unwrap().fleet.providers.remove(0).options;
@@ -130,13 +130,13 @@ mod tests {
         ] {
             assert_eq!(options.get(key).map(String::as_str), Some(value), "{key}");
         }
-        for (wrong, said) in [
+        for (wrong, expected) in [
             ("prices: {p5.48xlarge: cheap}", "US dollars"),
-            ("security_groups: ['sg-1,sg-2']", "item of its own"),
+            ("security_groups: ['sg-1,sg-2']", "separate list item"),
             ("credentials: mine", "instance"),
         ] {
             let text = refusal(&format!("providers: {{a: {{type: aws, region: r, {wrong}}}}}"));
-            assert!(text.contains(said), "{text}");
+            assert!(text.contains(expected), "{text}");
         }
     }
 }

@@ -11,27 +11,27 @@ pub(super) const KEYS: [&str; 7] = [
     "replace_at_once_percent",
     "replace_per_hour_percent",
 ];
-/// When a pool gives a node up.
+/// A pool's `health` block, which controls when unhealthy nodes are repaired or replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PoolHealth {
-    /// Unhealthy reports in a row.
+    /// Number of consecutive unhealthy reports after which the pool acts on a node.
     pub(crate) unhealthy_after: u32,
     pub(crate) auto_replace: bool,
-    /// Repairs by name; empty: all where `auto_replace` is on.
+    /// Names of the allowed repair actions. If empty, all are allowed when `auto_replace` is on.
     pub(crate) repair: Vec<String>,
-    /// 0: the default.
+    /// Timeout for a host repair. Zero selects the default.
     pub(crate) host_repair_timeout_ms: u64,
-    /// The diagnostic that new machines have to pass; empty: none.
+    /// The diagnostic that new machines must pass. Empty disables the check.
     pub(crate) preflight: String,
-    /// Percent of the target; 0: the default.
+    /// Limit on concurrent replacements, as a percentage of the target. Zero selects the default.
     pub(crate) replace_at_once_percent: u32,
-    /// Percent of the target; 0: the default.
+    /// Limit on replacements per hour, as a percentage of the target. Zero selects the default.
     pub(crate) replace_per_hour_percent: u32,
 }
 
 impl PoolHealth {
-    /// What holds where neither a pool nor the defaults have a `health` block.
-    const UNSAID: Self = Self {
+    /// The settings used if neither the pool nor `defaults` has a `health` block.
+    const DEFAULT: Self = Self {
         unhealthy_after: 2,
         auto_replace: true,
         repair: Vec::new(),
@@ -41,21 +41,21 @@ impl PoolHealth {
         replace_per_hour_percent: 0,
     };
 
-    /// Reads a `health` block: in one that does not say it, `auto_replace` is off.
+    /// Reads a `health` block. If the block is present, `auto_replace` defaults to off.
     pub(crate) fn read(section: &Section<'_>) -> Option<Self> {
         let block = section.section("health", &KEYS)?;
         let percent = |key, most| block.whole(key, 1..=most).unwrap_or(0);
         let repair = repair(&block);
         let replaces = repair.as_ref().map(|repairs| repairs.iter().any(|one| one == "replace"));
         let auto_replace = block.flag("auto_replace");
-        if let (Some(told), Some(replaces)) = (auto_replace, replaces)
-            && told != replaces
+        if let (Some(configured), Some(replaces)) = (auto_replace, replaces)
+            && configured != replaces
         {
-            block.problem("auto_replace", "`repair` says otherwise; leave this one out");
+            block.problem("auto_replace", "conflicts with `repair`; remove this key");
         }
         if block.has("preflight") && auto_replace.is_none() && replaces.is_none() {
-            let message = "a machine that fails it is not replaced: a `health` block turns that off unless it says \
-                           `auto_replace: true` or has `repair`";
+            let message = "a machine that fails the preflight check is not replaced: a `health` block \
+                 disables replacement unless it sets `auto_replace: true` or `repair`";
             block.warning("preflight", message);
         }
         Some(Self {
@@ -76,12 +76,12 @@ fn repair(block: &Section<'_>) -> Option<Vec<String>> {
     let repairs = block.texts("repair")?;
     if let Some(unknown) = repairs.iter().find(|one| RepairAction::named(one).is_none()) {
         let known = RepairAction::ALL.map(RepairAction::name).join("`, `");
-        block.problem("repair", format!("unknown repair `{unknown}`; there are `{known}`"));
+        block.problem("repair", format!("unknown repair `{unknown}`; valid repairs are `{known}`"));
     }
     Some(repairs)
 }
 
-/// The `defaults` block: what pools take that do not say it themselves.
+/// The `defaults` block: values for pools that do not set them.
 pub(crate) struct Defaults {
     pub(crate) ssh_keys: Vec<String>,
     pub(crate) ssh_user: String,
@@ -95,7 +95,7 @@ impl Defaults {
             ssh_keys: Vec::new(),
             ssh_user: "ubuntu".to_owned(),
             ssh_private_key_path: String::new(),
-            health: PoolHealth::UNSAID,
+            health: PoolHealth::DEFAULT,
         };
         let keys = ["ssh_keys", "ssh_user", "ssh_private_key_path", "health"];
         let Some(block) = file.section("defaults", &keys) else {

@@ -10,15 +10,18 @@ use super::{
     static_hosts,
 };
 
-/// What it takes to get from one fleet specification to another, one line a change, ordered by key:
-/// `pools.training.max_nodes: 8 -> 16`, `pools.batch: removed`. Values of HTTP headers are not
-/// shown. What is removed already and only waits for its machines to go is no change.
+/// Lists the differences between two fleet specifications, one line per change, sorted by key.
+/// Examples are `pools.training.max_nodes: 8 -> 16` and `pools.batch: removed`.
+///
+/// HTTP header values are hidden. A pool or provider that is already being removed is not reported
+/// again.
 pub fn diff(old: &FleetSpec, new: &FleetSpec) -> Vec<String> {
-    diff_telling(old, new, |_, _| String::new())
+    diff_with_removal_notes(old, new, |_, _| String::new())
 }
 
-/// The same; `left` says of a pool or provider that is removed, by block and name, what becomes of its machines.
-pub fn diff_telling(
+/// Like `diff`, but appends a note to each removal. `left` receives the block and name of a removed
+/// pool or provider, and describes what happens to its machines.
+pub fn diff_with_removal_notes(
     old: &FleetSpec,
     new: &FleetSpec,
     left: impl Fn(&str, &str) -> String,
@@ -30,13 +33,23 @@ pub fn diff_telling(
     lines
 }
 
-/// An entry of a block whose entries have names.
+/// Deprecated name of `diff_with_removal_notes`.
+#[deprecated(since = "0.3.0", note = "renamed to `diff_with_removal_notes`")]
+pub fn diff_telling(
+    old: &FleetSpec,
+    new: &FleetSpec,
+    left: impl Fn(&str, &str) -> String,
+) -> Vec<String> {
+    diff_with_removal_notes(old, new, left)
+}
+
+/// A named entry of the `providers` or `pools` block.
 trait Named {
     const BLOCK: &'static str;
 
     fn name(&self) -> &str;
 
-    /// Whether it is removed already and waits for its machines to go.
+    /// Returns whether the entry was removed and is waiting for its machines to terminate.
     fn retiring(&self) -> bool;
 
     fn leaves(&self, path: &str) -> Leaves;
@@ -74,7 +87,7 @@ impl Named for PoolSpec {
     }
 }
 
-/// Changes of a block.
+/// Lists the added, changed and removed entries of one block.
 fn block_changes<T: Named>(
     (old, new): (&[T], &[T]),
     left: &impl Fn(&str, &str) -> String,
@@ -107,10 +120,10 @@ fn fleet_leaves(spec: &FleetSpec) -> Leaves {
     if let Some(settings) = &spec.settings {
         settings_leaves(&mut leaves, settings);
         if let Some(notifier) = &settings.notifier {
-            notifier::tell(&mut leaves, "server.notifier", notifier);
+            notifier::add_leaves(&mut leaves, "server.notifier", notifier);
         }
         if let Some(spec) = &settings.notifications {
-            notifications::tell(&mut leaves, spec);
+            notifications::add_leaves(&mut leaves, spec);
         }
     }
     let policy = match spec.policy_yaml.len() {
@@ -148,7 +161,8 @@ fn settings_leaves(leaves: &mut Leaves, settings: &Settings) {
     leaves.put("server.enabled_health_checks".to_owned(), checks);
     let orphans = if settings.orphans_report_only { "report" } else { "terminate" };
     leaves.put("instance_manager.orphans".to_owned(), orphans);
-    // Empty like what no earlier release has, so that a file without it changes nothing.
+    // The default maps to an empty value, like the unset field of earlier releases, so that a file
+    // without this key causes no change.
     let shared = if settings.shared_agent_token_refused { "refuse" } else { "" };
     leaves.put("server.shared_agent_token".to_owned(), shared);
     leaves.put("server.max_registered_nodes".to_owned(), settings.max_registered_nodes);
@@ -179,7 +193,9 @@ fn provider_leaves(path: &str, spec: &ProviderSpec) -> Leaves {
         leaves.put(format!("{path}.{key}"), value);
     }
     leaves.put(format!("{path}.gpu_count"), spec.gpu_count);
-    for (key, value) in spec.options.clone().into_iter().chain(static_hosts::told(&spec.hosts)) {
+    for (key, value) in
+        spec.options.clone().into_iter().chain(static_hosts::diff_entries(&spec.hosts))
+    {
         leaves.put(format!("{path}.{key}"), value);
     }
     for (key, calls) in [
@@ -216,11 +232,11 @@ fn pool_leaves(path: &str, spec: &PoolSpec) -> Leaves {
     ] {
         leaves.put(format!("{path}.{key}"), value);
     }
-    for (key, own) in [
+    for (key, cooldown) in [
         ("scale_up_cooldown", spec.scale_up_cooldown_ms),
         ("scale_down_cooldown", spec.scale_down_cooldown_ms),
     ] {
-        leaves.put(format!("{path}.{key}"), own.map(format_millis).unwrap_or_default());
+        leaves.put(format!("{path}.{key}"), cooldown.map(format_millis).unwrap_or_default());
     }
     for (position, provider) in spec.providers.iter().enumerate() {
         let path = format!("{path}.providers[{position}]");
@@ -234,7 +250,7 @@ fn pool_leaves(path: &str, spec: &PoolSpec) -> Leaves {
         leaves.put(format!("{path}.on_demand_base"), set(provider.on_demand_base));
     }
     if !spec.user_data.is_empty() {
-        // It may be long, and hold what is for the machines alone.
+        // Only the size is shown, because user data can be long and may contain secrets.
         let shown = format!("a text of {} bytes", spec.user_data.len());
         leaves.put_shown_as(format!("{path}.user_data_file"), &spec.user_data, &shown);
     }
@@ -251,16 +267,16 @@ fn pool_leaves(path: &str, spec: &PoolSpec) -> Leaves {
     leaves
 }
 
-/// The optional blocks of a pool.
+/// Adds the values of a pool's optional blocks.
 fn block_leaves(leaves: &mut Leaves, path: &str, spec: &PoolSpec) {
     if let Some(spec) = &spec.budget {
-        budget::tell(leaves, &format!("{path}.budget"), spec);
+        budget::add_leaves(leaves, &format!("{path}.budget"), spec);
     }
     if let Some(notifier) = &spec.notifier {
-        notifier::tell(leaves, &format!("{path}.notifier"), notifier);
+        notifier::add_leaves(leaves, &format!("{path}.notifier"), notifier);
     }
     if let Some(workload) = &spec.workload {
-        schedulers::tell_workload(leaves, &format!("{path}.workload"), workload);
+        schedulers::add_workload_leaves(leaves, &format!("{path}.workload"), workload);
     }
     if let Some(autoscaling) = &spec.autoscaling {
         autoscaling_leaves(leaves, &format!("{path}.autoscaling"), autoscaling);
@@ -358,7 +374,7 @@ fn autoscaling_leaves(leaves: &mut Leaves, path: &str, autoscaling: &Autoscaling
     }
 }
 
-/// A number of which 0 stands for the default.
+/// Formats a number for which 0 means unset.
 fn set(number: u32) -> String {
     if number == 0 { String::new() } else { number.to_string() }
 }

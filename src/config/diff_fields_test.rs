@@ -1,4 +1,4 @@
-//! Every field of a specification is told of.
+//! Checks that `diff` detects a change to any field of a fleet specification.
 
 use navarch_proto::fleet::{
     Autoscaling, Bootstrap, Composite, FleetSpec, NotifierSpec, PoolMetricsSpec, PoolProvider,
@@ -10,7 +10,8 @@ use prost_reflect::{DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MapKe
 
 use super::diff;
 
-/// A value that is no default; none for a message, whose fields are tried by themselves.
+/// Returns a non-default value for `field`, or `None` for a message field, whose own fields are
+/// tested separately.
 fn other(field: &FieldDescriptor) -> Option<Value> {
     let text = || Value::String("x".to_owned());
     if field.is_map() {
@@ -29,13 +30,13 @@ fn other(field: &FieldDescriptor) -> Option<Value> {
     Some(if field.is_list() { Value::List(vec![value]) } else { value })
 }
 
-/// Changes one field after the other of a message in a specification.
+/// Changes each field of the message `name` in turn, and asserts that `diff` reports it.
 fn try_fields<T: Message + Default>(name: &str, within: fn(T) -> FleetSpec) {
     let pool = DescriptorPool::decode(navarch_proto::DESCRIPTORS).unwrap();
     let name = format!("navarch.fleet.v1.{name}");
     let descriptor = pool.get_message_by_name(&name).unwrap_or_else(|| panic!("no {name}"));
     for field in descriptor.fields() {
-        // An entry's name is its key, and no file marks what retires.
+        // An entry's name is its key, and `retiring` cannot be set in a file.
         let is_key = ["PoolSpec.name", "ProviderSpec.name", "retiring"]
             .iter()
             .any(|key| field.full_name().ends_with(key));
@@ -44,7 +45,7 @@ fn try_fields<T: Message + Default>(name: &str, within: fn(T) -> FleetSpec) {
         message.set_field(&field, value);
         let changed = T::decode(&*message.encode_to_vec()).unwrap();
         let lines = diff(&within(T::default()), &within(changed));
-        assert!(!lines.is_empty(), "a change of {} is not told", field.full_name());
+        assert!(!lines.is_empty(), "a change of {} is not reported", field.full_name());
     }
 }
 
@@ -57,9 +58,9 @@ fn scaled(strategy: Strategy) -> FleetSpec {
     of_pool(PoolSpec { autoscaling, ..PoolSpec::default() })
 }
 
-/// Without it `apply` would take a file that changes but one key for what the fleet is already, and change nothing.
+/// `apply` does nothing if the diff is empty, so an undetected field could never be changed.
 #[test]
-fn a_change_of_any_field_is_told() {
+fn diff_reports_change_of_any_spec_field() {
     try_fields("FleetSpec", |spec: FleetSpec| spec);
     try_fields("Settings", |settings: Settings| FleetSpec {
         settings: Some(settings),
@@ -89,9 +90,8 @@ fn a_change_of_any_field_is_told() {
     });
 }
 
-/// Without it a strategy's figure could change in the file and not in the fleet.
 #[test]
-fn a_change_of_any_field_of_a_strategy_is_told() {
+fn diff_reports_change_of_any_autoscaling_field() {
     try_fields("Reactive", |reactive: Reactive| scaled(Strategy::Reactive(reactive)));
     try_fields("Queue", |queue: Queue| scaled(Strategy::Queue(queue)));
     try_fields("Scheduled", |one: Scheduled| scaled(Strategy::Scheduled(Box::new(one))));

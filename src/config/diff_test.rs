@@ -1,6 +1,6 @@
 use navarch_proto::fleet::FleetSpec;
 
-use super::{diff, diff_telling, parse_fleet};
+use super::{diff, diff_with_removal_notes, parse_fleet};
 
 fn fleet(text: &str) -> FleetSpec {
     parse_fleet(text, "").unwrap_or_else(|error| panic!("{error}"))
@@ -22,10 +22,8 @@ pools:
   batch: {provider: f, instance_type: t, max_nodes: 1}
 ";
 
-/// Without it an `apply` could be confirmed by a person who was shown less, or other, than what it
-/// changes.
 #[test]
-fn one_line_a_change() {
+fn diff_lists_one_sorted_line_per_change() {
     let new = "
 server:
   heartbeat_interval: 1m
@@ -79,9 +77,8 @@ pools:
     );
 }
 
-/// Without it a replica would log a difference at each start, or miss a changed policy.
 #[test]
-fn equal_is_empty_and_a_policy_counts() {
+fn diff_is_empty_for_equal_specs_and_detects_policy_changes() {
     let old = fleet(OLD);
     assert_eq!(diff(&old, &old), Vec::<String>::new());
     let with = |policy: &str| FleetSpec { policy_yaml: policy.to_owned(), ..old.clone() };
@@ -90,15 +87,14 @@ fn equal_is_empty_and_a_policy_counts() {
     assert_eq!(diff(&with("abc"), &with("abd")), [format!("{key}: changed (a policy of 3 bytes)")]);
 }
 
-/// Without it an operator would not see what a removal costs, or a second `apply` of one file would tell changes.
 #[test]
-fn a_removal_tells_of_its_machines_once() {
+fn removal_is_reported_once_with_its_note() {
     let old = fleet(OLD);
     let mut new = old.clone();
     new.pools.retain(|pool| pool.name != "batch");
     let left = |block: &str, name: &str| format!(", draining {block}/{name}");
     let expected = ["pools.batch: removed, draining pools/batch"];
-    assert_eq!(diff_telling(&old, &new, left), expected);
+    assert_eq!(diff_with_removal_notes(&old, &new, left), expected);
     let mut retires = old.clone();
     let batch = retires.pools.iter_mut().find(|pool| pool.name == "batch").unwrap();
     batch.retiring = true;
@@ -106,9 +102,8 @@ fn a_removal_tells_of_its_machines_once() {
     assert_eq!(diff(&retires, &old), ["pools.batch: kept after all (it was being removed)"]);
 }
 
-/// Without it the first `apply` of a fleet could fail on a specification without settings.
 #[test]
-fn from_nothing() {
+fn diff_from_empty_spec_lists_added_pools_and_settings() {
     let lines = diff(&FleetSpec::default(), &fleet(OLD));
     assert!(lines.contains(&"pools.training: added".to_owned()), "{lines:#?}");
     assert!(lines.contains(&"server.heartbeat_interval: unset -> 30s".to_owned()), "{lines:#?}");

@@ -11,20 +11,20 @@ use serde_saphyr::{
 
 use super::problem::Report;
 
-/// Levels of nesting; our deepest key needs fewer than 20.
+/// Maximum YAML nesting depth. The deepest valid key needs fewer than 20 levels.
 const MAX_DEPTH: usize = 48;
-/// Nodes of the tree, aliases expanded: enough for thousands of pools.
+/// Maximum number of YAML nodes after alias expansion, which is enough for thousands of pools.
 const MAX_NODES: usize = 200_000;
 
-/// A YAML value that remembers where it stands.
+/// A YAML value with its source location.
 #[derive(Debug)]
 pub struct Node {
     pub value: Value,
-    /// Where it is used; for an alias, the alias.
+    /// Byte range of the value. For an alias, this is the range of the alias itself.
     pub span: Range<usize>,
 }
 
-/// What a [`Node`] holds.
+/// The content of a [`Node`].
 #[derive(Debug)]
 pub enum Value {
     Null,
@@ -33,7 +33,7 @@ pub enum Value {
     Map(Vec<Entry>),
 }
 
-/// What an unquoted scalar looks like; a quoted one is text.
+/// The inferred type of a scalar. Quoted scalars are always text.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
     Flag(bool),
@@ -42,7 +42,7 @@ pub enum Kind {
     Text,
 }
 
-/// A key of a map with its value. Keys may repeat: the reader refuses that with both places.
+/// A map entry. Duplicate keys are kept, so that the reader can report both locations.
 #[derive(Debug)]
 pub struct Entry {
     pub key: String,
@@ -50,14 +50,15 @@ pub struct Entry {
     pub node: Node,
 }
 
-/// Reads the one YAML document of a file. `None` after a problem, which is in the report.
+/// Parses a file's single YAML document. On failure, adds a problem to `report` and returns `None`.
 pub fn parse(report: &Report, text: &str) -> Option<Node> {
     match serde_saphyr::from_str_with_options::<Raw>(text, options()) {
         Ok(raw) => Some(raw.finish(report)),
         Err(error) => {
-            let mut span = error.location().map_or(0..0, |place| place_of(&place, text));
+            let mut span = error.location().map_or(0..0, |location| error_span(&location, text));
             let message = DefaultMessageFormatter.format_message(&error).into_owned();
-            // The parser names the start of the value that the tab ended, which may be lines before.
+            // The parser points to the start of the preceding value, which may be several lines
+            // before the tab.
             if message.contains("found a tab")
                 && let Some(tab) = text.get(span.start..).and_then(|rest| rest.find('\t'))
             {
@@ -88,8 +89,9 @@ fn options() -> Options {
     }
 }
 
-/// Where a mistake is. What is no YAML has a line and a column, and no bytes.
-fn place_of(location: &Location, text: &str) -> Range<usize> {
+/// Returns the byte range of a parse error. Syntax errors have only a line and a column, which are
+/// converted.
+fn error_span(location: &Location, text: &str) -> Range<usize> {
     if location.span().byte_offset().is_some() {
         return span_of(location, text.len());
     }
@@ -102,7 +104,7 @@ fn place_of(location: &Location, text: &str) -> Range<usize> {
     start..start
 }
 
-/// Bytes that a location covers, within a text of `length` bytes.
+/// Returns a location's byte range, clamped to `length`.
 fn span_of(location: &Location, length: usize) -> Range<usize> {
     let span = location.span();
     let narrow = |value: Option<u64>| value.and_then(|value| usize::try_from(value).ok());
@@ -111,7 +113,7 @@ fn span_of(location: &Location, length: usize) -> Range<usize> {
     start..start.saturating_add(bytes).min(length)
 }
 
-/// A value as the parser hands it over; [`Raw::finish`] adds what only the source text knows.
+/// A value as returned by the parser. [`Raw::finish`] restores the original spelling of scalars.
 struct Raw(Spanned<RawValue>);
 
 enum RawValue {
@@ -239,13 +241,11 @@ mod tests {
         }
     }
 
-    /// Without it an error could point beside the value, and `1.10` or `007` would lose its
-    /// spelling.
     #[test]
-    fn scalars_keep_their_spelling_and_their_place() {
+    fn yaml_scalars_keep_original_spelling_and_span() {
         let text = "a: 1.10\nbb:  yes # why\nc: \"5\"\nd: 0x10\ne: ~\nf: ü\ng: 007\n";
         let (node, report) = tree(text);
-        let seen: Vec<_> = entries(&node)
+        let actual: Vec<_> = entries(&node)
             .iter()
             .map(|entry| {
                 let slice = report.slice(&entry.node.span);
@@ -258,7 +258,7 @@ mod tests {
             })
             .collect();
         assert_eq!(
-            seen,
+            actual,
             [
                 "a=1.10:1.10:Number(1.1)",
                 "bb=yes:yes:Flag(true)",
@@ -272,9 +272,8 @@ mod tests {
         assert_eq!(report.slice(&entries(&node)[1].key_span), "bb");
     }
 
-    /// Without it a value under a merge key or an alias would be lost or point nowhere.
     #[test]
-    fn merges_and_aliases_are_expanded() {
+    fn yaml_merge_keys_and_aliases_are_expanded() {
         let (node, report) = tree("x: &x {a: 1, b: 2.50}\ny:\n  <<: *x\n  a: 3\nz: *x\n");
         let y = entries(&entries(&node)[1].node);
         let mut keys: Vec<_> = y.iter().map(|entry| entry.key.as_str()).collect();
@@ -285,9 +284,8 @@ mod tests {
         assert!(matches!(&z[1].node.value, Value::Scalar { text, .. } if text == "2.50"));
     }
 
-    /// Without it a tab in a file of 300 lines would be reported in the first one.
     #[test]
-    fn what_is_no_yaml_is_reported_in_its_line() {
+    fn yaml_syntax_error_is_reported_on_its_line() {
         let table = [
             ("ü: 1\na:\n  b: 1\n\tc: 2\n", 4..=4),
             ("a:\n  b: ü\n  c 2\n  d: 3\n", 3..=4),
@@ -303,9 +301,8 @@ mod tests {
         }
     }
 
-    /// Without it a 300-byte file could take all memory.
     #[test]
-    fn alias_bombs_and_deep_nesting_are_refused() {
+    fn yaml_alias_bombs_and_deep_nesting_are_rejected() {
         let mut bomb = String::from("a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n");
         for level in 1..10 {
             let aliases = vec![format!("*a{}", level - 1); 10].join(", ");

@@ -1,8 +1,8 @@
-//! Durations as Go writes them: `30s`, `1h30m`, `1.5h`, `500ms`.
+//! Go-style durations, such as `30s`, `1h30m`, `1.5h` and `500ms`.
 
 use std::time::Duration;
 
-/// Nothing here waits longer than ten years.
+/// Maximum duration: ten years.
 const MAX_MS: u128 = 10 * 365 * 24 * 3_600 * 1_000;
 
 const UNITS_NS: [(&str, u128); 8] = [
@@ -16,33 +16,33 @@ const UNITS_NS: [(&str, u128); 8] = [
     ("h", 3_600 * 1_000_000_000),
 ];
 
-/// Why a text is no duration that we take.
+/// The reason a duration string was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
-    /// Not of the form `NUMBER UNIT NUMBER UNIT ...`.
+    /// The text is not a sequence of numbers with units.
     #[error(
         "`{0}` is not a duration: write one like `30s`, `5m` or `1h30m` (units ns, us, ms, s, m, h)"
     )]
     Malformed(String),
-    /// A number alone.
+    /// The text is a number without a unit.
     #[error("`{0}` has no unit: write `{0}s` for seconds")]
     NoUnit(String),
-    /// Below zero.
-    #[error("`{0}` is negative: a duration is zero or more")]
+    /// The duration is negative.
+    #[error("`{0}` is negative: a duration must be zero or more")]
     Negative(String),
-    /// Above ten years.
+    /// The duration exceeds ten years.
     #[error("`{0}` is more than ten years")]
     TooLong(String),
-    /// More than zero and less than a millisecond.
-    #[error("`{0}` is less than a millisecond, the smallest step here")]
+    /// The duration is positive but shorter than a millisecond.
+    #[error("`{0}` is less than a millisecond, the smallest supported unit")]
     TooShort(String),
 }
 
-/// Reads a Go-style duration, rounded down to milliseconds.
+/// Parses a Go-style duration, rounding down to milliseconds.
 ///
 /// # Errors
 ///
-/// [`DurationError`] says what to write instead.
+/// Returns a [`DurationError`] if the text is malformed or out of range.
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let owned = || text.chars().take(40).collect::<String>();
     let unsigned = text.strip_prefix('+').unwrap_or(text);
@@ -69,7 +69,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     u64::try_from(millis).map(Duration::from_millis).map_err(|_| DurationError::TooLong(owned()))
 }
 
-/// Writes milliseconds as Go would, without the zero parts: `1h30m`, `1.5s`, `0s`.
+/// Formats milliseconds as a Go-style duration, omitting zero components: `1h30m`, `1.5s`, `0s`.
 pub fn format_millis(millis: u64) -> String {
     let (hours, minutes) = (millis / 3_600_000, millis / 60_000 % 60);
     let (seconds, rest) = (millis / 1_000 % 60, millis % 1_000);
@@ -92,7 +92,8 @@ pub fn format_millis(millis: u64) -> String {
     text
 }
 
-/// `None` if the text does not follow the grammar; saturates far above [`MAX_MS`].
+/// Parses a duration into nanoseconds, saturating far above [`MAX_MS`]. Returns `None` if the text
+/// is malformed.
 fn nanoseconds(text: &str) -> Option<u128> {
     let mut rest = text;
     let mut total: u128 = 0;
@@ -130,7 +131,7 @@ fn scaled(digits: &str, scale: u128) -> u128 {
     digits.bytes().fold(0, add).saturating_mul(scale)
 }
 
-/// Digits after the point; those below a nanosecond do not count.
+/// Converts the digits after the decimal point to nanoseconds, dropping any finer precision.
 fn scaled_fraction(digits: &str, scale: u128) -> u128 {
     let mut unit = scale;
     let mut sum = 0;
@@ -145,9 +146,8 @@ fn scaled_fraction(digits: &str, scale: u128) -> u128 {
 mod tests {
     use super::*;
 
-    /// Without it a file of the original could mean another time here.
     #[test]
-    fn reads_what_go_reads() {
+    fn go_style_durations_are_parsed() {
         for (text, millis) in [
             ("30s", 30_000),
             ("1h30m", 5_400_000),
@@ -168,9 +168,8 @@ mod tests {
         }
     }
 
-    /// Without it nonsense would become a time-out of zero or of three hundred years.
     #[test]
-    fn refuses_the_rest_and_says_why() {
+    fn invalid_durations_are_rejected_with_specific_error() {
         use DurationError as E;
         for (text, error) in [
             ("", E::Malformed as fn(String) -> E),
@@ -191,9 +190,8 @@ mod tests {
         }
     }
 
-    /// Without it a difference would show a time that cannot be pasted back into the file.
     #[test]
-    fn what_is_written_reads_back() {
+    fn formatted_durations_round_trip() {
         for (millis, text) in [
             (0, "0s"),
             (5, "5ms"),

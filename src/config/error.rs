@@ -4,36 +4,36 @@ use miette::{Diagnostic, LabeledSpan, SourceCode};
 
 use super::problem::Problems;
 
-/// Why a configuration file cannot be used.
+/// An error from loading a configuration file.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// The file, or the health policy that it names, cannot be read.
+    /// The file, or the health policy file that it refers to, cannot be read.
     #[error("cannot read {}: {source}", path.display())]
     Read {
-        /// The file as it was asked for.
+        /// The path of the file.
         path: PathBuf,
-        /// What the operating system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// The file is larger than any configuration.
+    /// The file exceeds the size limit.
     #[error("{} has {bytes} bytes, and at most {limit} are allowed; is it a configuration file?", path.display())]
     TooLarge {
-        /// The file as it was asked for.
+        /// The path of the file.
         path: PathBuf,
-        /// Its length, or how far it was read.
+        /// The file's size, or the number of bytes read before stopping.
         bytes: u64,
-        /// The most that is read.
+        /// The size limit in bytes.
         limit: u64,
     },
     /// The file is not UTF-8.
-    #[error("{} is not UTF-8 text: byte {offset} is wrong; save it as UTF-8", path.display())]
+    #[error("{} is not UTF-8 text: byte {offset} is invalid; save it as UTF-8", path.display())]
     NotText {
-        /// The file as it was asked for.
+        /// The path of the file.
         path: PathBuf,
-        /// Position of the first wrong byte.
+        /// Offset of the first invalid byte.
         offset: usize,
     },
-    /// Keys or values are wrong; every one found, with its place.
+    /// The file has invalid keys or values. Contains every problem, with its location.
     #[error(transparent)]
     Invalid(#[from] Box<Problems>),
 }
@@ -49,7 +49,7 @@ impl Diagnostic for ConfigError {
 }
 
 impl ConfigError {
-    /// What is wrong in the file's text; `None` if it could not be read as text.
+    /// Returns the validation problems, or `None` if the file could not be read as text.
     pub fn problems(&self) -> Option<&Problems> {
         match self {
             Self::Invalid(problems) => Some(problems),

@@ -1,4 +1,4 @@
-//! A file with every key in it.
+//! Tests that use a configuration file with every key set.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -101,9 +101,8 @@ fn many(config: &Config) -> PoolSpec {
     config.fleet.pools[0].clone()
 }
 
-/// Without it a key could be read and lost.
 #[test]
-fn every_key_arrives() {
+fn all_server_and_instance_manager_keys_are_parsed() {
     let config = everything();
     assert_eq!(config.warnings, Vec::<String>::new());
     let settings = config.fleet.settings.clone().expect("settings");
@@ -146,9 +145,8 @@ fn every_key_arrives() {
     );
 }
 
-/// Without it a provider's or a pool's key could be read and lost.
 #[test]
-fn every_key_of_providers_and_pools_arrives() {
+fn all_provider_and_pool_keys_are_parsed() {
     let config = everything();
     let names: Vec<_> =
         config.fleet.providers.iter().map(|provider| provider.name.as_str()).collect();
@@ -195,9 +193,8 @@ fn every_key_of_providers_and_pools_arrives() {
     );
 }
 
-/// Without it a pool would be scaled by other figures than its file names.
 #[test]
-fn every_key_of_metrics_arrives() {
+fn all_pool_metrics_keys_are_parsed() {
     let metrics = many(&everything()).metrics.expect("a metrics block");
     assert_eq!(metrics.order, ["prometheus", "pushed", "x-ours"]);
     let expected = PrometheusSpec {
@@ -219,9 +216,8 @@ fn every_key_of_metrics_arrives() {
     assert_eq!((metrics.order.len(), prometheus.timeout_ms), (0, 5_000));
 }
 
-/// Without it a nested strategy, its defaults or its window's limits could be lost on the way.
 #[test]
-fn nested_strategies() {
+fn nested_autoscaling_strategies_are_parsed_with_defaults() {
     let autoscaling = many(&everything()).autoscaling.expect("a strategy");
     let Some(Strategy::Composite(composite)) = autoscaling.strategy else {
         panic!("not composite");
@@ -250,9 +246,8 @@ fn nested_strategies() {
     assert_eq!((reactive.scale_up_at, reactive.scale_down_at), (80.0, 20.0));
 }
 
-/// Without it a key would be known to the parser and to nobody else, or explained and refused.
 #[test]
-fn the_reference_explains_every_key() {
+fn reference_config_is_valid_and_mentions_every_key() {
     const REFERENCE: &str = include_str!("../../deploy/examples/reference.yaml");
     let config = parse(REFERENCE, "reference.yaml").unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(config.warnings, Vec::<String>::new());

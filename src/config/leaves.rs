@@ -1,12 +1,13 @@
 use std::collections::BTreeMap;
 
-/// The settings that have a value, by full key.
+/// A flat map from full configuration keys to their values, used to compute diffs. Unset keys are
+/// omitted.
 #[derive(Default)]
 pub(super) struct Leaves(BTreeMap<String, Leaf>);
 
 struct Leaf {
     value: String,
-    /// What a line may show of it.
+    /// The text shown in a diff, which differs from `value` for long or secret values.
     shown: String,
 }
 

@@ -1,128 +1,136 @@
-//! The configuration file: the YAML contract of the single-process original, and our additions.
+//! The configuration file: the YAML format of the single-process Go implementation, with
+//! extensions.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `load` | from a path or a text to a [`Config`] |
-//! | `access` | whom a replica answers without a token |
-//! | `notifications`, `alert_template` | whom a group tells of what wants a person, and the JSON for it |
-//! | `secrets` | which variables of the environment may be sent where |
-//! | `replica` | `cluster.*` and the addresses: what stays local to a replica |
+//! | `load` | loading a [`Config`] from a path or a string |
+//! | `access` | which requests a replica serves without a token |
+//! | `notifications`, `alert_template` | alert destinations and their JSON payloads |
+//! | `secrets` | which environment variables may be sent to which hosts |
+//! | `replica` | replica-local settings: `cluster.*` and the addresses |
 //! | `settings` | the rest of `server.*`, and `instance_manager.*` |
-//! | `backup`, `breaker`, `notifier`, `schedulers`, `providers`, `pools`, `autoscaling`, `metrics`, `defaults` | the blocks of these names |
-//! | `cloud_needs` | what a cloud takes of a pool |
-//! | `document`, `section`, `values` | YAML with places, and the reader that reports all mistakes of a file at once |
-//! | `problem`, `error` | what is wrong, and where; [`ConfigError`] |
-//! | `duration`, `address`, `nearest` | Go-style durations, network addresses, the key that was meant |
-//! | `diff` | what an `apply` would change, one line each |
-//! | `yaml` | a file that is changed and written again |
-//! | `dev` | the file that `navarch dev` runs with when it is given none |
+//! | `backup`, `breaker`, `notifier`, `schedulers`, `providers`, `pools`, `autoscaling`, `metrics`, `defaults` | the blocks with these names |
+//! | `cloud_needs` | the pool settings that each cloud requires |
+//! | `document`, `section`, `values` | YAML with source locations, and a reader that collects all errors in one pass |
+//! | `problem`, `error` | validation errors and their locations; [`ConfigError`] |
+//! | `duration`, `address`, `nearest` | Go-style durations, network addresses, suggestions for misspelled keys |
+//! | `diff` | the changes that `apply` would make, one per line |
+//! | `yaml` | editing and rewriting a file |
+//! | `dev` | the default configuration of `navarch dev` |
 //!
 //! ## The `cluster` block
 //!
-//! All of it is local to a replica. Relative paths are taken from the file's folder.
+//! These settings are local to a replica. Relative paths are resolved against the file's directory.
 //!
 //! | key | meaning and default |
 //! |---|---|
-//! | `cluster.replica` | this replica's name, `r1` |
-//! | `cluster.data_dir` | folder of its log and snapshots, `navarch-data` in the working folder |
-//! | `cluster.peer_address` | where it listens for the other replicas, `127.0.0.1:50052` |
-//! | `cluster.advertise_peer_address` | where the others reach it; default: its entry in `initial_replicas`, else `peer_address` |
-//! | `cluster.advertise_address` | where clients reach it; default: `server.external_address` |
-//! | `cluster.initial_replicas[]` | `name` and peer `address` of each replica of a new group, the same on all of them |
-//! | `cluster.timings.{heartbeat,election_min,election_max}` | `80ms`, `200ms`, `400ms`: a killed leader is replaced after `election_max`, its lease, and a random part of the two |
-//! | `cluster.snapshot_every` | entries of the log between two snapshots, `200000`, and up to 1.8 times as many, so that replicas take turns: fewer make a restart quicker and cost more work |
-//! | `cluster.tls.{ca,cert,key}` | PEM files for the peer port; needed unless all of it is on loopback |
+//! | `cluster.replica` | the replica's name; `r1` |
+//! | `cluster.data_dir` | directory for the Raft log and snapshots; `navarch-data` in the working directory |
+//! | `cluster.peer_address` | listen address for other replicas; `127.0.0.1:50052` |
+//! | `cluster.advertise_peer_address` | address advertised to other replicas; the replica's entry in `initial_replicas`, or else `peer_address` |
+//! | `cluster.advertise_address` | address advertised to clients; `server.external_address` |
+//! | `cluster.initial_replicas[]` | `name` and peer `address` of each replica of a new group; must be the same on all replicas |
+//! | `cluster.timings.{heartbeat,election_min,election_max}` | `80ms`, `200ms`, `400ms`; a failed leader is replaced after its lease (`election_max`) plus a random election delay |
+//! | `cluster.snapshot_every` | log entries between snapshots; `200000`, staggered by up to 1.8 times so that replicas do not snapshot together. Lower values speed up restarts but cost more work |
+//! | `cluster.tls.{ca,cert,key}` | PEM files for the peer port; required unless all peer addresses are on loopback |
 //!
-//! Local as well: `server.tls.{cert,key}`, PEM files of the certificate that the public port shows; with
-//! them it speaks TLS alone.
+//! These `server` keys are also local to a replica:
 //!
-//! And so are `server.require_token` (`false`): with it nobody is answered without a token, but for probes; and
-//! `server.metrics`: `open`; `anonymous`, without the series that name nodes; or `token`, which shows `/metrics` only to those who
-//! may read the whole fleet. `server.secrets` has for variables of the environment the `https://HOST:PORT` that each may be sent to;
-//! without it any may be sent anywhere, but for our own tokens.
+//! | key | meaning and default |
+//! |---|---|
+//! | `server.tls.{cert,key}` | PEM files for the public port; if set, the port accepts only TLS |
+//! | `server.require_token` | whether every request except probes needs a token; `false` |
+//! | `server.metrics` | access to `/metrics`: `open`; `anonymous`, which omits series that name nodes; or `token`, which requires read access to the whole fleet |
+//! | `server.secrets` | the `https://HOST:PORT` destinations that each environment variable may be sent to; if unset, any variable except Navarch's tokens may be sent anywhere |
 //!
 //! ## The `server.backup` block
 //!
-//! Ours, and local to a replica like `cluster`: the leader goes by its own file, so every replica should have it. A
-//! program that embeds a replica takes it along with `server::Options::load`.
+//! This extension is local to a replica. The leader uses its own file, so every replica should have
+//! the block. An embedding binary gets it through `server::Options::load`.
 //!
 //! | key | meaning and default |
 //! |---|---|
-//! | `every` | one backup for each such span of time, at least `1s`: `1h` is on the hour, UTC |
-//! | `keep` | files that are kept in the directory, 48; the oldest go, and no other files do |
-//! | `directory` | where they go; default: `cluster.data_dir` with `-backups` after it, which is made if it is missing |
-//! | `command` | a program and its arguments, run with the path of each finished file as a further argument |
+//! | `every` | backup interval, at least `1s`; `1h` runs on the hour, UTC |
+//! | `keep` | number of backups to retain; 48. The oldest backups are deleted, and other files are left alone |
+//! | `directory` | backup directory; `cluster.data_dir` with the suffix `-backups`, which is created if missing |
+//! | `command` | a program and its arguments, run with the path of each finished backup appended |
 //!
 //! ## The `server.notifier` block
 //!
-//! Who is told of nodes that are cordoned, uncordoned and drained: with `type: noop`, the default, nobody, and
-//! a drain is over at once; with `type: custom` the notifier of the program that embeds the control plane, see
-//! `server::Plugins`; with `type: slurm` or `kubernetes` that scheduler, as the blocks of that name say (see
-//! `schedulers`); with `type: webhook` the workload system behind these keys of `webhook`:
+//! The notifier receives node cordons, uncordons and drains. `type` is one of:
+//!
+//! - `noop` (default): nothing is notified, and a drain completes immediately.
+//! - `custom`: the notifier of the embedding binary (see `server::Plugins`).
+//! - `slurm` or `kubernetes`: that scheduler, configured in the block of the same name (see
+//!   `schedulers`).
+//! - `webhook`: a workload system, configured with the following keys under `webhook`.
 //!
 //! | key | meaning and default |
 //! |---|---|
-//! | `cordon_url`, `uncordon_url` | told of it, tried for a minute; empty: not told |
-//! | `drain_url` | asked to take the work off a node. A 4xx other than 408 and 429 refuses the drain, any other failure is tried again until the drain's deadline; empty: a drain counts as accepted |
-//! | `drain_status_url` | asked whether the node is drained; empty: it is as soon as the drain is accepted |
-//! | `health_url` (ours) | told of each change of a node's health, in order for each node, at least once: `event_index` tells a repeat |
-//! | `timeout` | of one call, `30s` |
-//! | `headers` | sent with each call; `${VARIABLE}` is taken from the acting leader's environment at the time of the call |
+//! | `cordon_url`, `uncordon_url` | receive cordons and uncordons, with retries for one minute; empty disables them |
+//! | `drain_url` | receives drain requests. A 4xx status other than 408 and 429 rejects the drain, and other failures are retried until the drain's deadline; if empty, every drain is accepted |
+//! | `drain_status_url` | polled to check whether the node is drained; if empty, a drain completes as soon as it is accepted |
+//! | `health_url` (extension) | receives each change of a node's health at least once, in order per node; `event_index` identifies duplicates |
+//! | `timeout` | timeout of one request; `30s` |
+//! | `headers` | sent with each request; `${VARIABLE}` is expanded from the current leader's environment at request time |
 //!
-//! Notices are POSTs of `{"event", "node_id", "reason", "timestamp"}`, for `health_url` with `event_index`, `from`,
-//! `to` and `rule` besides; the status is a GET with `?node_id=` that answers `{"drained", "message"}`.
-//! Redirects are not followed. `health_url` may be set once all replicas run a build that knows it: an older
-//! one stops at the entry that records how far it was told.
+//! Notifications are POST requests with the body `{"event", "node_id", "reason", "timestamp"}`. For
+//! `health_url`, the body also has `event_index`, `from`, `to` and `rule`. The drain status is a
+//! GET request with `?node_id=` that returns `{"drained", "message"}`. Redirects are not followed.
+//! Set `health_url` only after all replicas run a build that supports it, because an older build
+//! stops at the log entry that records the delivery progress.
 //!
 //! ## The `server.breaker` block
 //!
-//! Ours, and fleet state: while too many nodes of a pool, of a zone or of the whole fleet are silent, lost or newly
-//! unhealthy at once, the cause is likely not theirs, and nothing is declared lost or replaced there.
+//! This extension is part of the fleet state. If too many nodes in a pool, a zone or the whole
+//! fleet are silent, lost or newly unhealthy at the same time, the cause is probably external. The
+//! breaker then opens, and no node in that scope is declared lost or replaced.
 //!
 //! | key | meaning and default |
 //! |---|---|
-//! | `window` | `10m`, or `heartbeat_timeout` if that is longer, which is the least: for so long a loss or an unhealthy verdict counts, and after so long a calm an open breaker closes |
-//! | `open_above_percent` | 55: more than this part, and more than two nodes, opens the breaker |
-//! | `close_below_percent` | 30: less than this part is calm |
-//! | `losses_a_minute_percent` | 10: of a pool, but at least one node, at most so many are declared lost a minute in any case |
+//! | `window` | how long a loss or an unhealthy verdict counts, and how long a scope must stay below the close threshold; at least `heartbeat_timeout`; `10m`, or `heartbeat_timeout` if that is longer |
+//! | `open_above_percent` | the breaker opens if more than this share of nodes, and more than two nodes, are affected; 55 |
+//! | `close_below_percent` | the close threshold, as a share of nodes; 30 |
+//! | `losses_a_minute_percent` | maximum share of a pool that is declared lost per minute, but at least one node; 10 |
 //!
-//! ## The rest
+//! ## Other extensions
 //!
-//! Ours as well, and fleet state: `server.shared_agent_token` (`accept`): with `refuse` the token that all agents share admits
-//! nobody, since each node has a secret of its own; `server.max_registered_nodes` (200,000),
-//! `server.max_heartbeats_per_second` (20,000): the interval that each answer to a heartbeat tells the node to use is
-//! `heartbeat_interval`, or longer where the whole fleet's rate would be above this bound, and a node's time-out is
-//! three times the interval that it was told if that is more than `heartbeat_timeout`;
-//! `server.max_registrations_per_second` (1,000): the pace at which nodes that the group does not know are told to
-//! register; `instance_manager.launch_timeout` (`5m`): how long an order may have no
-//! answer before `explain` says so, and before one of a provider that knows no idempotency keys may be given up,
-//! `instance_manager.orphan_sweep_interval` (`2m`) and `orphan_min_age` (`5m`): how often providers are searched
-//! for machines that bear the cluster's tag and that no record explains, and how old these must be before they
-//! are given back, or only reported with `instance_manager.orphans: report` (`terminate`); provider
-//! type `http` with `url`, `token_env` and `ca_file` (also taken by type `fake`), type `custom`, a provider of the
-//! program that embeds the control plane, with whatever keys of the other types that one reads,
-//! `max_calls_per_second` (50, and as many at once after a rest) and `max_concurrent_calls` (32, each of ordering
-//! and giving back) of any provider,
-//! `health.{replace_at_once_percent,replace_per_hour_percent}` (20 and 10 of the target, at least one machine) of a
-//! pool or of `defaults`, a pool's `scale_up_cooldown` and `scale_down_cooldown` (how long after a change by load, either
-//! way, the next step up and the next step down wait; each is `cooldown` unless it is given), and `time_zone`
-//! (an IANA name, `UTC`) of a schedule.
+//! These keys are part of the fleet state.
+//!
+//! | key | meaning and default |
+//! |---|---|
+//! | `server.shared_agent_token` | `accept` (default), or `refuse` to reject the shared agent token and require per-node secrets |
+//! | `server.max_registered_nodes` | maximum number of nodes; 200,000 |
+//! | `server.max_heartbeats_per_second` | fleet-wide heartbeat rate limit; 20,000. If `heartbeat_interval` would exceed it, heartbeat responses assign a longer interval. A node's timeout is the greater of `heartbeat_timeout` and three times its assigned interval |
+//! | `server.max_registrations_per_second` | rate at which unknown nodes are directed to register; 1,000 |
+//! | `instance_manager.launch_timeout` | how long a launch request may be pending before `explain` reports it, and before it may be abandoned if the provider has no idempotency keys; `5m` |
+//! | `instance_manager.orphan_sweep_interval` | how often providers are searched for orphans, which are machines that have the cluster's tag but no record; `2m` |
+//! | `instance_manager.orphan_min_age` | minimum age at which an orphan is handled; `5m` |
+//! | `instance_manager.orphans` | `terminate` (default), or `report` to only report orphans |
+//! | provider type `http` | takes `url`, `token_env` and `ca_file`, which type `fake` also accepts |
+//! | provider type `custom` | a provider of the embedding binary, which may read any key of the other types |
+//! | a provider's `max_calls_per_second` | rate limit and burst size; 50 |
+//! | a provider's `max_concurrent_calls` | concurrency limit, separately for launches and terminations; 32 |
+//! | `health.{replace_at_once_percent,replace_per_hour_percent}` | replacement limits in a pool or in `defaults`; 20 and 10 percent of the target, but at least one machine |
+//! | a pool's `scale_up_cooldown`, `scale_down_cooldown` | delay before the next scale-up or scale-down after a load-driven change in either direction; `cooldown` |
+//! | a schedule's `time_zone` | an IANA name; `UTC` |
 //!
 //! ## A pool's `metrics` block
 //!
-//! Ours, and fleet state: where the autoscaler's figures come from. Without it they come from what is pushed,
-//! then from the heartbeats.
+//! This extension is part of the fleet state. It selects the autoscaler's metrics sources. Without
+//! it, pushed metrics are used first, and then heartbeats.
 //!
 //! | key | meaning and default |
 //! |---|---|
-//! | `metrics.order` | which sources are asked, the first that has a figure first: `[pushed, prometheus, heartbeats]`; names that begin with `x-` are sources of the program that embeds the control plane |
-//! | `metrics.prometheus.url` | address of a Prometheus server; `/api/v1/query` follows it |
-//! | `metrics.prometheus.queries.{utilization,pending_jobs,queue_depth}` | one expression a figure, each answered by one series or a scalar; utilisation in percent from 0 to 100, queue depth = jobs that wait or run; an absent one is not asked |
-//! | `metrics.prometheus.timeout` | `5s`, at most `1m`: how long one query may take |
-//! | `metrics.prometheus.token_env` | the variable of each replica's environment that holds the bearer token; none is sent |
+//! | `metrics.order` | sources in order of precedence, where the first that has a value wins; `[pushed, prometheus, heartbeats]`. Names that start with `x-` are sources of the embedding binary |
+//! | `metrics.prometheus.url` | base URL of a Prometheus server; `/api/v1/query` is appended |
+//! | `metrics.prometheus.queries.{utilization,pending_jobs,queue_depth}` | one expression per metric, each returning one series or a scalar. Utilization is a percentage from 0 to 100, and queue depth counts pending and running jobs. Omitted metrics are not queried |
+//! | `metrics.prometheus.timeout` | timeout of one query, at most `1m`; `5s` |
+//! | `metrics.prometheus.token_env` | environment variable on each replica that contains the bearer token; by default no token is sent |
 //!
-//! The heartbeats tell utilisation alone. Their history, which type `predictive` follows, has one sample an
-//! `autoscale_interval` of the last 5 minutes: a `lookback_window` of more samples than fit is never filled.
+//! Heartbeats provide only utilization. Their history, which the `predictive` strategy uses, has
+//! one sample per `autoscale_interval` for the last 5 minutes. A `lookback_window` that needs more
+//! samples is never filled.
 
 mod access;
 mod address;
@@ -176,7 +184,9 @@ mod pool_mistakes_test;
 
 pub use backup::BackupConfig;
 pub use dev::dev_file;
-pub use diff::{diff, diff_telling};
+#[allow(deprecated, reason = "released name")]
+pub use diff::diff_telling;
+pub use diff::{diff, diff_with_removal_notes};
 pub use duration::{DurationError, format_millis, parse_duration};
 pub use error::ConfigError;
 pub use load::{Config, load, parse, parse_fleet};
@@ -190,13 +200,13 @@ pub use alert_template::AlertTemplate;
 #[doc(hidden)]
 pub use document::{Node as DocumentNode, Value as DocumentValue, parse as parse_document};
 #[doc(hidden)]
-pub use load::{Further, load_whole, parse_fleet_with, read_block, read_policy};
+pub use load::{ExtraConfig, load_whole, parse_fleet_with, read_block, read_policy};
 #[doc(hidden)]
 pub use nearest::nearest;
 #[doc(hidden)]
 pub use problem::Report;
 #[doc(hidden)]
-pub use secrets::{OWN_TOKENS, SecretRules};
+pub use secrets::{NAVARCH_TOKENS, SecretRules};
 #[doc(hidden)]
 pub use section::Section;
 #[doc(hidden)]

@@ -23,138 +23,149 @@ use super::{
     settings,
 };
 
-/// Bytes of a configuration file: far above thousands of pools.
+/// Maximum size of a configuration file, in bytes. This is enough for thousands of pools.
 const MAX_FILE: u64 = 4 * 1024 * 1024;
-/// Bytes of a health policy file, as the policy's own reader allows.
+/// Maximum size of a health policy file, in bytes. It matches the policy compiler's limit.
 const MAX_POLICY: u64 = 64 * 1024;
 
-/// Bytes of a file that a machine runs at its first boot: an order has to fit the log.
+/// Maximum size of a user data file, in bytes. A launch request that contains it must fit in a Raft
+/// log entry.
 const MAX_USER_DATA: u64 = 48 * 1024;
 
 pub(super) const KEYS: [&str; 6] =
     ["server", "instance_manager", "providers", "pools", "defaults", "cluster"];
 
-/// A configuration file, checked and with its defaults filled in.
+/// A validated configuration file, with defaults applied.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// What is local to the replica that reads the file.
+    /// Settings that are local to the replica that reads the file.
     pub replica: ReplicaConfig,
-    /// What the file says about the fleet; providers and pools ordered by name.
+    /// The fleet specification, with providers and pools sorted by name.
     pub fleet: FleetSpec,
-    /// The health policy file that `server.health_policy` names, relative paths taken from the
-    /// file's folder. [`load`] has read it into `fleet.policy_yaml`; [`parse`] has not.
+    /// The path in `server.health_policy`, resolved against the configuration file's directory.
+    /// [`load`] reads the file into `fleet.policy_yaml`, but [`parse`] does not.
     pub health_policy: Option<PathBuf>,
-    /// What loads but is probably not meant, as `FILE:LINE:COLUMN: KEY: MESSAGE`.
+    /// Warnings about valid but probably unintended settings, each as
+    /// `FILE:LINE:COLUMN: KEY: MESSAGE`.
     pub warnings: Vec<String>,
 }
 
-/// Reads and checks a configuration file, and reads the health policy that it names. The policy's
-/// own content is checked by `health::Policy::compile`.
+/// Reads and validates a configuration file, and reads the health policy that it refers to. The
+/// policy is validated separately, by `health::Policy::compile`.
 ///
 /// # Errors
 ///
-/// [`ConfigError`], with every problem found and its place.
+/// Returns a [`ConfigError`] with every problem found and its location.
 pub fn load(path: impl AsRef<Path>) -> Result<Config, ConfigError> {
     load_whole(path.as_ref()).map(|(config, _)| config)
 }
 
-/// What a file says that a [`Config`] has no place for: it is of a release whose fields stay as they are.
+/// Settings that cannot be added to [`Config`], because its public fields are fixed by an earlier
+/// release.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Further {
+pub struct ExtraConfig {
     pub backup: Option<BackupConfig>,
     pub access: AccessConfig,
-    /// The file of `cluster.join_key`.
+    /// The path in `cluster.join_key`.
     pub join_key: Option<PathBuf>,
-    /// The files that pools name with `user_data_file`, as the configuration writes them, and their texts once they were read.
+    /// The contents of the pools' `user_data_file` files, keyed by the path as written. A value is
+    /// empty until its file has been read.
     pub files: BTreeMap<String, String>,
-    /// Which pool names which file.
+    /// Pairs of pool name and `user_data_file` path.
     user_data_files: Vec<(String, String)>,
     pub secrets: SecretRules,
 }
 
-/// The same with all that the file says.
-pub fn load_whole(path: &Path) -> Result<(Config, Further), ConfigError> {
+/// Like `load`, but also returns the settings that `Config` does not contain.
+pub fn load_whole(path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
     let text = read(path, MAX_FILE)?;
-    let (mut config, mut further) = parse_whole(&text, &path.display().to_string())?;
+    let (mut config, mut extra) = parse_whole(&text, &path.display().to_string())?;
     if let Some(policy) = &config.health_policy {
         config.fleet.policy_yaml = read_policy(policy)?;
     }
     let folder = path.parent().unwrap_or(Path::new(""));
-    for (name, text) in &mut further.files {
+    for (name, text) in &mut extra.files {
         *text = read_file_text(&folder.join(name), MAX_USER_DATA)?;
     }
-    give_user_data(&mut config.fleet, &further);
-    Ok((config, further))
+    set_user_data(&mut config.fleet, &extra);
+    Ok((config, extra))
 }
 
-/// Gives pools the texts of the files that they name.
-fn give_user_data(fleet: &mut FleetSpec, further: &Further) {
-    for (pool, name) in &further.user_data_files {
+/// Copies the contents of each pool's `user_data_file` into its spec.
+fn set_user_data(fleet: &mut FleetSpec, extra: &ExtraConfig) {
+    for (pool, name) in &extra.user_data_files {
         let pool = fleet.pools.iter_mut().find(|one| one.name == *pool);
-        if let (Some(pool), Some(text)) = (pool, further.files.get(name)) {
+        if let (Some(pool), Some(text)) = (pool, extra.files.get(name)) {
             pool.user_data.clone_from(text);
         }
     }
 }
 
-/// Reads a health policy file, whose content its compiler checks.
+/// Reads a health policy file without validating its contents.
 pub fn read_policy(path: &Path) -> Result<String, ConfigError> {
     read(path, MAX_POLICY)
 }
 
-/// Checks a configuration's text. `file_name` is for messages and for relative paths; nothing is
-/// read from disk, so `fleet.policy_yaml` stays empty.
+/// Parses and validates configuration text. `file_name` is used in messages and to resolve relative
+/// paths. No files are read, so `fleet.policy_yaml` stays empty.
 ///
 /// # Errors
 ///
-/// [`ConfigError::Invalid`], with every problem found and its place.
+/// Returns [`ConfigError::Invalid`] with every problem found and its location.
 pub fn parse(text: &str, file_name: &str) -> Result<Config, ConfigError> {
     parse_whole(text, file_name).map(|(config, _)| config)
 }
 
-pub(super) fn parse_whole(text: &str, file_name: &str) -> Result<(Config, Further), ConfigError> {
+pub(super) fn parse_whole(
+    text: &str,
+    file_name: &str,
+) -> Result<(Config, ExtraConfig), ConfigError> {
     let report = Report::new(file_name, text);
     let folder = Path::new(file_name).parent().unwrap_or(Path::new(""));
     let read = check_length(&report, text)
         .and_then(|()| parse_document(&report, text))
         .and_then(|document| read_file(&report, &document, folder));
-    let Some(Parts { replica, further, fleet, health_policy }) = read else {
+    let Some(Parts { replica, extra, fleet, health_policy }) = read else {
         return Err(report.refuse().into());
     };
     let warnings = report.finish()?;
-    Ok((Config { replica, fleet, health_policy, warnings }, further))
+    Ok((Config { replica, fleet, health_policy, warnings }, extra))
 }
 
-/// Checks a configuration that came over the wire with the health policy it names.
+/// Parses and validates a configuration that was received through the API, together with its health
+/// policy.
 ///
 /// # Errors
 ///
-/// [`ConfigError::Invalid`], with every problem found and its place, and if a policy is named whose
-/// text did not come along.
+/// Returns [`ConfigError::Invalid`] with every problem found and its location. Referring to a
+/// health policy while `policy_yaml` is empty is also an error.
 pub fn parse_fleet(yaml: &str, policy_yaml: &str) -> Result<FleetSpec, ConfigError> {
     parse_fleet_with(yaml, policy_yaml, &BTreeMap::new())
 }
 
-/// The same with the texts of the files that pools name.
+/// Like `parse_fleet`, but also takes the contents of the pools' user data files.
 pub fn parse_fleet_with(
     yaml: &str,
     policy_yaml: &str,
     files: &BTreeMap<String, String>,
 ) -> Result<FleetSpec, ConfigError> {
     const NAME: &str = "configuration";
-    let (mut config, mut further) = parse_whole(yaml, NAME)?;
-    if let Some(absent) = further.files.keys().find(|name| !files.contains_key(*name)) {
+    let (mut config, mut extra) = parse_whole(yaml, NAME)?;
+    if let Some(absent) = extra.files.keys().find(|name| !files.contains_key(*name)) {
         let report = Report::new(NAME, yaml);
-        let message = format!("the text of {absent} did not come along; send it in `files`");
+        let message =
+            format!("the content of {absent} is missing from the request; send it in `files`");
         report.problem("pools", 0..0, message);
         report.finish()?;
     }
-    further.files.clone_from(files);
-    give_user_data(&mut config.fleet, &further);
+    extra.files.clone_from(files);
+    set_user_data(&mut config.fleet, &extra);
     if let Some(path) = config.health_policy.filter(|_| policy_yaml.is_empty()) {
         let report = Report::new(NAME, yaml);
-        let message =
-            format!("the text of {} did not come along; send it as `policy_yaml`", path.display());
+        let message = format!(
+            "the content of {} is missing from the request; send it as `policy_yaml`",
+            path.display()
+        );
         report.problem("server.health_policy", 0..0, message);
         report.finish()?;
     }
@@ -163,16 +174,16 @@ pub fn parse_fleet_with(
     Ok(fleet)
 }
 
-/// What a file says.
+/// The parsed parts of a configuration file.
 struct Parts {
     replica: ReplicaConfig,
-    further: Further,
+    extra: ExtraConfig,
     fleet: FleetSpec,
     health_policy: Option<PathBuf>,
 }
 
-/// Reads a configuration that is a block of another file, under the key `path`. `folder` is for relative paths; the
-/// policy that it names is not read.
+/// Reads a configuration that is embedded in another file under the key `path`. Relative paths are
+/// resolved against `folder`. The health policy file is not read.
 pub fn read_block(
     report: &Report,
     (path, at): (String, Range<usize>),
@@ -199,7 +210,7 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
     let settings = settings::read(server.as_ref(), manager.as_ref());
     let health_policy = server.as_ref().and_then(|server| server.text("health_policy"));
     let replica = replica::read(file, server.as_ref(), folder);
-    let mut further = Further {
+    let mut extra = ExtraConfig {
         backup: backup::read(server.as_ref(), folder, &replica.data_dir),
         access: access::read(server.as_ref()),
         join_key: replica::join_key(file, folder),
@@ -207,8 +218,8 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
         files: BTreeMap::new(),
         secrets: secrets::read(server.as_ref()),
     };
-    let names = further.user_data_files.iter().map(|(_, name)| (name.clone(), String::new()));
-    further.files = names.collect();
+    let names = extra.user_data_files.iter().map(|(_, name)| (name.clone(), String::new()));
+    extra.files = names.collect();
     let providers = providers::read(file);
     let defaults = Defaults::read(file);
     let pools = pools::read(file, &providers, &defaults);
@@ -220,12 +231,12 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
     };
     super::spares::check(file, &fleet);
     if let Some(server) = &server {
-        let withheld = further.secrets.withheld(&fleet);
+        let withheld = extra.secrets.withheld(&fleet);
         withheld.into_iter().for_each(|what| server.warning("secrets", what));
     }
     let health_policy = health_policy.filter(|path| !path.is_empty());
     let health_policy = health_policy.map(|path| folder.join(path));
-    Parts { replica, further, fleet, health_policy }
+    Parts { replica, extra, fleet, health_policy }
 }
 
 fn check_length(report: &Report, text: &str) -> Option<()> {

@@ -1,10 +1,10 @@
-//! Configurations that nobody has thought of.
+//! Fuzz tests for the configuration parser.
 
 use navarch_fuzz::Target;
 
 use super::{diff, parse, parse_fleet};
 
-/// Keys and values that mean something.
+/// Dictionary of meaningful keys and values for the fuzzer.
 const WORDS: [&str; 30] = [
     "pools:",
     "providers:",
@@ -38,15 +38,14 @@ const WORDS: [&str; 30] = [
     "${TOKEN}",
 ];
 
-/// Without it a file, or a call of `apply`, could end the replica that reads it.
 #[test]
-fn fuzz_configurations_are_read_or_refused() {
+fn fuzz_config_parser_never_panics() {
     let seeds = [
         include_str!("../../deploy/examples/two-pools.yaml"),
         include_str!("../../deploy/examples/replica.yaml"),
         include_str!("../../deploy/examples/reference.yaml"),
         include_str!("../../examples/embedded/fleet.yaml"),
-        // An alias that doubles at each line.
+        // This seed's aliases double in size on each line.
         "a: &a [x, x]\nb: &b [*a, *a]\nc: &c [*b, *b]\nd: &d [*c, *c]\npools: *d\n",
     ];
     let target = Target::text("configuration", &WORDS).cases(600);

@@ -1,4 +1,4 @@
-//! What files of the original's shape, and of ours, come to.
+//! Tests for loading valid configuration files.
 
 use std::{path::Path, time::Duration};
 
@@ -21,9 +21,8 @@ fn pool(config: &Config, name: &str) -> PoolSpec {
     found.cloned().unwrap_or_else(|| panic!("no pool {name}"))
 }
 
-/// Without it the file that every guide starts from could stop loading.
 #[test]
-fn the_two_pool_example() {
+fn two_pools_example_loads_without_warnings() {
     let config = example("two-pools.yaml");
     assert_eq!(config.warnings, Vec::<String>::new());
     let names: Vec<_> = config.fleet.pools.iter().map(|pool| pool.name.as_str()).collect();
@@ -42,9 +41,8 @@ fn the_two_pool_example() {
     assert_eq!((inference.unhealthy_after, inference.auto_replace), (2, true));
 }
 
-/// Without it a default could differ from the contract, on one replica or on all.
 #[test]
-fn defaults_are_the_contracts() {
+fn config_defaults_match_documented_values() {
     let config = read(
         "providers: {f: {type: fake}}\npools: {p: {provider: f, instance_type: t, max_nodes: 1}}\n",
     );
@@ -89,22 +87,24 @@ fn defaults_are_the_contracts() {
     assert_eq!((config.health_policy, config.fleet.policy_yaml.as_str()), (None, ""));
 }
 
-/// Without it three heartbeats would not be three of the configured ones.
 #[test]
-fn the_heartbeat_timeout_follows_the_interval() {
+fn heartbeat_timeout_defaults_to_three_intervals() {
     let settings = read("server: {heartbeat_interval: 10s}\n").fleet.settings.expect("settings");
     assert_eq!(settings.heartbeat_timeout_ms, 30_000);
 }
 
-/// Without it a pool could replace machines that its owner told it to leave alone.
 #[rstest]
-#[case::nothing_said("", "", (2, true))]
-#[case::a_block_that_does_not_say("health: {unhealthy_after: 5}", "", (5, false))]
+#[case::no_block("", "", (2, true))]
+#[case::block_without_auto_replace("health: {unhealthy_after: 5}", "", (5, false))]
 #[case::an_empty_block("health: {}", "", (2, false))]
-#[case::all_said("health: {unhealthy_after: 3, auto_replace: true}", "", (3, true))]
+#[case::all_keys_set("health: {unhealthy_after: 3, auto_replace: true}", "", (3, true))]
 #[case::from_the_defaults("", "health: {unhealthy_after: 4}", (4, false))]
 #[case::the_pool_wins("health: {auto_replace: true}", "health: {unhealthy_after: 4}", (2, true))]
-fn health_blocks(#[case] of_pool: &str, #[case] of_defaults: &str, #[case] expected: (u32, bool)) {
+fn pool_health_comes_from_pool_then_defaults_then_built_in_values(
+    #[case] of_pool: &str,
+    #[case] of_defaults: &str,
+    #[case] expected: (u32, bool),
+) {
     let text = format!(
         "providers:\n  f: {{type: fake}}\npools:\n  p:\n    provider: f\n    instance_type: t\n    max_nodes: 1\n    {of_pool}\ndefaults:\n  {of_defaults}\n"
     );
@@ -112,9 +112,8 @@ fn health_blocks(#[case] of_pool: &str, #[case] of_defaults: &str, #[case] expec
     assert_eq!((pool.unhealthy_after, pool.auto_replace), expected);
 }
 
-/// Without it replicas on machines of their own would not find each other, or their files.
 #[test]
-fn the_replica_example() {
+fn replica_example_loads_with_addresses_and_tls_paths() {
     let config = example("replica.yaml");
     let replica = config.replica;
     let folder = navarch_testing::workspace_path("deploy/examples");
@@ -137,23 +136,26 @@ fn the_replica_example() {
     assert_eq!(replica.tls, Some(tls));
 }
 
-/// Without it `navarch dev` would not start when it is given no file.
 #[rstest]
 #[case(0, 0, 2)]
 #[case(1, 1, 3)]
 #[case(16, 16, 24)]
 #[case(1_000, 1_000, 1_500)]
-fn the_dev_file(#[case] nodes: u32, #[case] min: u32, #[case] max: u32) {
+fn dev_config_loads_with_pool_limits_derived_from_node_count(
+    #[case] nodes: u32,
+    #[case] min: u32,
+    #[case] max: u32,
+) {
     let config = read(&dev_file(nodes));
-    // Without machines there is no utilisation that would start the first one.
+    // An empty pool gets a warning, because it reports no utilization that could trigger a
+    // scale-up.
     assert_eq!(config.warnings.len(), usize::from(nodes == 0), "{:?}", config.warnings);
     let pool = pool(&config, "training");
     assert_eq!((pool.min_nodes, pool.max_nodes), (min, max));
 }
 
-/// Without it keys that do nothing would be taken for keys that work.
 #[test]
-fn what_is_not_used_is_warned_of() {
+fn unused_and_risky_keys_produce_warnings() {
     let text = "\
 server:
   notifier: {type: webhook, webhook: {drain_url: 'http://x', headers: {authorization: secret}}}
@@ -176,9 +178,8 @@ pools:
     );
 }
 
-/// Without it a health policy could be read from the wrong folder, or not at all.
 #[test]
-fn the_health_policy_is_read_beside_the_file() {
+fn health_policy_is_read_relative_to_config_file() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("navarch.yaml");
     std::fs::write(&file, "server: {health_policy: policy.yaml}\n").expect("writes");
@@ -196,12 +197,11 @@ fn the_health_policy_is_read_beside_the_file() {
     assert!(matches!(load(folder.path().join("none.yaml")), Err(ConfigError::Read { .. })));
 }
 
-/// Without it an `apply` over the wire would drop the policy that its file names.
 #[test]
-fn a_policy_that_did_not_come_along_is_refused() {
+fn parse_fleet_rejects_config_whose_policy_text_is_missing() {
     let text = "server: {health_policy: p.yaml}\n";
     let refused = parse_fleet(text, "").expect_err("no policy");
-    assert!(refused.to_string().contains("did not come along"), "{refused}");
+    assert!(refused.to_string().contains("is missing from the request"), "{refused}");
     assert_eq!(parse_fleet(text, "version: v1").expect("parses").policy_yaml, "version: v1");
     assert_eq!(parse_fleet("server: {}\n", "").expect("parses").policy_yaml, "");
 }

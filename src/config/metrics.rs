@@ -8,23 +8,23 @@ pub(super) const KEYS: [&str; 2] = ["order", "prometheus"];
 pub(super) const PROMETHEUS_KEYS: [&str; 6] =
     ["url", "queries", "timeout", "token_env", "username", "password_env"];
 pub(super) const QUERY_KEYS: [&str; 3] = ["utilization", "pending_jobs", "queue_depth"];
-/// The sources that every build has.
+/// Names of the built-in metrics sources.
 const SOURCES: [&str; 3] = ["pushed", "prometheus", "heartbeats"];
-/// How the names of sources begin that belong to the program which embeds the control plane.
-const OWN_PREFIX: &str = "x-";
+/// Name prefix of custom metrics sources, which an embedding binary provides.
+const CUSTOM_PREFIX: &str = "x-";
 
 const DEFAULT_TIMEOUT_MS: u64 = 5_000;
-const LONGEST_TIMEOUT_MS: u64 = 60_000;
+const MAX_TIMEOUT_MS: u64 = 60_000;
 
-/// Reads a pool's `metrics` block; none if the key is absent.
+/// Reads a pool's `metrics` block. Returns `None` if the key is absent.
 pub(crate) fn read(pool: &Section<'_>) -> Option<PoolMetricsSpec> {
     let section = pool.section("metrics", &KEYS)?;
     let order = order(&section);
     let prometheus = section.section("prometheus", &PROMETHEUS_KEYS);
     let prometheus = prometheus.map(|section| read_prometheus(&section));
-    let asked = order.is_empty() || order.iter().any(|name| name == "prometheus");
-    match (asked, prometheus.is_some()) {
-        (false, true) => section.warning("prometheus", "not asked: `order` does not name it"),
+    let is_used = order.is_empty() || order.iter().any(|name| name == "prometheus");
+    match (is_used, prometheus.is_some()) {
+        (false, true) => section.warning("prometheus", "not used: `order` does not include it"),
         (true, false) if !order.is_empty() => {
             section.problem("order", "names `prometheus`, and there is no `prometheus` block");
         }
@@ -38,16 +38,16 @@ fn order(section: &Section<'_>) -> Vec<String> {
     if order.is_empty() {
         section.problem("order", "names no source; leave the key out for the default");
     }
-    for (place, name) in order.iter().enumerate() {
-        if order[..place].contains(name) {
+    for (index, name) in order.iter().enumerate() {
+        if order[..index].contains(name) {
             section.problem("order", format!("`{name}` is named twice"));
         }
-        if SOURCES.contains(&name.as_str()) || name.starts_with(OWN_PREFIX) {
+        if SOURCES.contains(&name.as_str()) || name.starts_with(CUSTOM_PREFIX) {
             continue;
         }
         let hint = match nearest(name, &SOURCES) {
             Some(near) => format!("did you mean `{near}`?"),
-            None => format!("one of {}, or `{OWN_PREFIX}...`", SOURCES.join(", ")),
+            None => format!("one of {}, or `{CUSTOM_PREFIX}...`", SOURCES.join(", ")),
         };
         section.problem("order", format!("unknown source `{name}`; {hint}"));
     }
@@ -62,7 +62,7 @@ fn read_prometheus(section: &Section<'_>) -> PrometheusSpec {
         section.problem("url", message);
     }
     let timeout_ms = section.duration_ms("timeout", Zero::Refused).unwrap_or(DEFAULT_TIMEOUT_MS);
-    if timeout_ms > LONGEST_TIMEOUT_MS {
+    if timeout_ms > MAX_TIMEOUT_MS {
         section.problem("timeout", format!("{timeout_ms} ms is longer than `1m`"));
     }
     let queries = section.section("queries", &QUERY_KEYS);
@@ -81,25 +81,30 @@ fn read_prometheus(section: &Section<'_>) -> PrometheusSpec {
         (false, true) => section.missing("password_env", "PROMETHEUS_PASSWORD"),
         (true, false) => section.missing("username", "navarch"),
         (false, false) if !spec.token_env.is_empty() => {
-            section.problem("token_env", "given beside `username`; keep one of them");
+            section.problem("token_env", "cannot be combined with `username`; keep one of them");
         }
         (false, false) | (true, true) => {}
     }
-    let asked = [&spec.utilization_query, &spec.pending_jobs_query, &spec.queue_depth_query];
-    if asked.iter().all(|query| query.is_empty()) {
+    let expressions = [&spec.utilization_query, &spec.pending_jobs_query, &spec.queue_depth_query];
+    if expressions.iter().all(|query| query.is_empty()) {
         section.missing("queries", "{queue_depth: 'sum(slurm_jobs)'}");
     }
     spec
 }
 
-/// A URL that a path can follow. What may be a password is not repeated.
+/// Checks that `url` is a base URL to which a path can be appended. A URL that may contain a
+/// password is not echoed in the error.
 fn check_base(url: &str) -> Result<(), String> {
     if url.contains('@') {
-        return Err("holds a user name or password; use `username` and `password_env`".to_owned());
+        return Err(
+            "contains a user name or password; use `username` and `password_env`".to_owned()
+        );
     }
     check_url(url)?;
     if url.contains(['?', '#']) {
-        return Err(format!("`{url}` has a query or a fragment; give the server's address alone"));
+        return Err(format!(
+            "`{url}` has a query or a fragment; specify only the server's base URL"
+        ));
     }
     Ok(())
 }

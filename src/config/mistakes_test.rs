@@ -1,4 +1,5 @@
-//! Files that are wrong: each mistake by its key, its place and its remedy.
+//! Tests that invalid configuration files are rejected with the key, the location and a suggested
+//! fix.
 
 use miette::Diagnostic as _;
 use rstest::rstest;
@@ -12,7 +13,7 @@ pub(super) fn refusal(text: &str) -> String {
     }
 }
 
-/// Wraps keys of one pool, which start in line 4, column 5.
+/// Builds a configuration with one pool that has the given keys, which start at line 4, column 5.
 pub(super) fn in_pool(keys: &str) -> String {
     let keys: String = keys.lines().map(|line| format!("    {line}\n")).collect();
     format!("providers: {{f: {{type: fake}}}}\npools:\n  p:\n{keys}")
@@ -20,8 +21,6 @@ pub(super) fn in_pool(keys: &str) -> String {
 
 pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
 
-/// Without it a slip anywhere in a file could be ignored, as the original did, or be told without
-/// its line.
 #[rstest]
 #[case::unknown_key("serve: {}", "f.yaml:1:1: serve: unknown key `serve`; did you mean `server`?")]
 #[case::unknown_inner(
@@ -44,7 +43,7 @@ pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
     "f.yaml:1:30: server.heartbeat_interval: `30` has no unit: write `30s`"
 )]
 #[case::negative("server: {heartbeat_interval: -5s}", "`-5s` is negative")]
-#[case::zero("server: {autoscale_interval: 0s}", "zero makes no sense here")]
+#[case::zero("server: {autoscale_interval: 0s}", "must be greater than zero")]
 #[case::absurd("server: {heartbeat_timeout: 90000h}", "`90000h` is more than ten years")]
 #[case::no_duration("instance_manager: {launch_timeout: soon}", "`soon` is not a duration")]
 #[case::duration_list(
@@ -71,7 +70,7 @@ pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
 #[case::bad_port("server: {address: ':70000'}", "the port `70000` is not a number")]
 #[case::bad_url("server: {external_address: 'ftp://x'}", "`ftp://x` is not a URL")]
 #[case::half_a_certificate("server: {tls: {cert: r1.pem}}", "server.tls.key: missing")]
-#[case::an_authority_for_clients(
+#[case::ca_on_public_port(
     "server: {tls: {ca: ca.pem, cert: c, key: k}}",
     "server.tls.ca: unknown key `ca`"
 )]
@@ -119,13 +118,12 @@ pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
     "providers: {f: {type: fake, gpu_count: 65}}",
     "`65` is out of range: 0 to 64"
 )]
-#[case::name_blank("providers: {'a b': {type: fake}}", "a name has no blanks")]
-fn the_file(#[case] text: &str, #[case] expected: &str) {
+#[case::name_blank("providers: {'a b': {type: fake}}", "a name must not contain whitespace")]
+fn invalid_server_and_provider_settings_are_rejected(#[case] text: &str, #[case] expected: &str) {
     let refused = refusal(text);
     assert!(refused.contains(expected), "{text}\n{refused}");
 }
 
-/// Without it a group could be formed that cannot elect, or that speaks plaintext over a network.
 #[rstest]
 #[case::name("replica: a b", "a replica's name has 1 to 63 letters")]
 #[case::open(
@@ -133,7 +131,10 @@ fn the_file(#[case] text: &str, #[case] expected: &str) {
     "f.yaml:2:17: cluster.peer_address: `:50052` is not on loopback, so the peer port needs certificates"
 )]
 #[case::open_peers("initial_replicas: [{name: r1, address: 'h:1'}]", "`h:1` is not on loopback")]
-#[case::unreachable("advertise_peer_address: '0.0.0.0:1'", "`0.0.0.0:1` reaches nobody")]
+#[case::unreachable(
+    "advertise_peer_address: '0.0.0.0:1'",
+    "`0.0.0.0:1` is not a reachable address"
+)]
 #[case::no_address(
     "initial_replicas: [{name: r1}]",
     "cluster.initial_replicas[0].address: missing"
@@ -167,14 +168,13 @@ fn the_file(#[case] text: &str, #[case] expected: &str) {
     "cluster.snapshot_every: `0` is out of range: 20 to 10000000"
 )]
 #[case::tls("tls: {ca: a, cert: b}", "cluster.tls.key: missing")]
-fn cluster(#[case] keys: &str, #[case] expected: &str) {
+fn invalid_cluster_settings_are_rejected(#[case] keys: &str, #[case] expected: &str) {
     let refused = refusal(&format!("cluster:\n  {keys}\n"));
     assert!(refused.contains(expected), "{keys}\n{refused}");
 }
 
-/// Without it a person would mend a file one error at a time.
 #[test]
-fn all_mistakes_are_told_at_once_and_in_order() {
+fn all_config_errors_are_reported_together_in_file_order() {
     let text = in_pool("provider: g\nmax_nods: 8\nmin_nodes: x\nstrategy: dear");
     let refused = refusal(&text);
     let lines: Vec<_> = refused.lines().collect();
@@ -186,9 +186,8 @@ fn all_mistakes_are_told_at_once_and_in_order() {
     }
 }
 
-/// Without it the command line could not underline what is wrong.
 #[test]
-fn the_diagnostic_points_at_the_key() {
+fn config_error_label_points_at_the_invalid_key() {
     let text = in_pool(&format!("{BASE}max_nods: 3"));
     let error = parse(&text, "f.yaml").expect_err("refused");
     let labels: Vec<_> = error.labels().expect("labels").collect();
@@ -199,9 +198,8 @@ fn the_diagnostic_points_at_the_key() {
     assert!(rendered.contains("max_nods: 3"), "{rendered}");
 }
 
-/// Without it a file with thousands of mistakes would be answered with megabytes.
 #[test]
-fn what_is_told_is_bounded() {
+fn config_error_output_size_is_bounded() {
     let keys: String = (0..5_000).map(|key| format!("unknown_key_{key}: 1\n")).collect();
     let refused = refusal(&in_pool(&keys));
     assert_eq!(refused.lines().count(), 51);
@@ -212,9 +210,8 @@ fn what_is_told_is_bounded() {
     assert!(huge.contains("bytes, and at most"), "{huge:.200}");
 }
 
-/// Without it one list of strategies within strategies could exhaust the stack.
 #[test]
-fn strategies_are_nested_so_deep_and_no_deeper() {
+fn autoscaling_nested_too_deeply_is_rejected() {
     let mut nested = "{type: reactive}".to_owned();
     for _ in 0..8 {
         nested = format!("{{type: predictive, fallback: {nested}}}");
@@ -223,9 +220,8 @@ fn strategies_are_nested_so_deep_and_no_deeper() {
     assert!(refused.contains("nested more than 8 levels deep"), "{refused}");
 }
 
-/// Without it a mistake in a shared block would be told without the file it is in.
 #[test]
-fn the_error_knows_its_problems() {
+fn config_error_exposes_key_location_and_file_name() {
     let error = parse("serve: {}", "f.yaml").expect_err("refused");
     let ConfigError::Invalid(problems) = &error else {
         panic!("{error}");

@@ -1,5 +1,6 @@
-/// The candidate that is likely meant by `word`: at most a third of it away (at least 2) in
-/// single-letter edits, or containing it, or contained in it.
+/// Returns the candidate that `word` is most likely a misspelling of. A candidate matches if its
+/// edit distance is at most a third of the word's length (but at least 2), or if either string
+/// contains the other.
 pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     let allowed = (word.chars().count() / 3).max(2);
@@ -17,7 +18,7 @@ pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
     near.map(|(_, candidate)| candidate).or_else(part)
 }
 
-/// Insertions, deletions and replacements that turn one word into the other.
+/// Returns the Levenshtein distance between the first 64 characters of two words.
 fn distance(left: &str, right: &str) -> usize {
     let right: Vec<char> = right.chars().take(64).collect();
     let mut row: Vec<usize> = (0..=right.len()).collect();
@@ -37,9 +38,8 @@ fn distance(left: &str, right: &str) -> usize {
 mod tests {
     use super::*;
 
-    /// Without it a typing slip would be answered with a list of thirty keys.
     #[test]
-    fn finds_the_key_that_was_meant() {
+    fn nearest_suggests_similar_key_or_none() {
         let keys = ["min_nodes", "max_nodes", "cooldown", "instance_type", "ssh_keys", "region"];
         for (word, expected) in [
             ("max_nods", Some("max_nodes")),

@@ -12,7 +12,7 @@ use super::{
 
 pub(super) const KEYS: [&str; 5] = ["url", "url_env", "template", "headers", "timeout"];
 const TIMEOUT_MS: u64 = 10_000;
-const LONGEST_TEMPLATE: usize = 65_536;
+const MAX_TEMPLATE_BYTES: usize = 65_536;
 
 /// Reads `server.notifications`.
 pub(super) fn read(server: Option<&Section<'_>>) -> Option<NotificationsSpec> {
@@ -30,9 +30,9 @@ pub(super) fn read(server: Option<&Section<'_>>) -> Option<NotificationsSpec> {
                 block.problem("url", message);
             }
         }
-        _ => block.problem("url_env", "given beside `url`; keep one of them"),
+        _ => block.problem("url_env", "cannot be combined with `url`; keep one of them"),
     }
-    let template = block.long_text("template", LONGEST_TEMPLATE).map(|(text, _)| text);
+    let template = block.long_text("template", MAX_TEMPLATE_BYTES).map(|(text, _)| text);
     let template = template.unwrap_or_default();
     if let Err(message) = AlertTemplate::read(&template) {
         block.problem("template", message);
@@ -52,7 +52,7 @@ pub(super) fn read(server: Option<&Section<'_>>) -> Option<NotificationsSpec> {
     })
 }
 
-pub(super) fn tell(leaves: &mut Leaves, spec: &NotificationsSpec) {
+pub(super) fn add_leaves(leaves: &mut Leaves, spec: &NotificationsSpec) {
     let key = |key: &str| format!("server.notifications.{key}");
     leaves.put(key("url"), &spec.url);
     leaves.put(key("url_env"), &spec.url_env);

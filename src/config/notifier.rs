@@ -20,7 +20,7 @@ pub(super) const KEYS: [&str; 4] = ["type", "webhook", "slurm", "kubernetes"];
 const TYPES: [&str; 5] = ["noop", "webhook", "custom", "slurm", "kubernetes"];
 const TIMEOUT_MS: u64 = 30_000;
 
-/// Reads `server.notifier`; without it the workload system is told nothing.
+/// Reads `server.notifier`. The default is the `noop` notifier.
 pub(crate) fn read(server: Option<&Section<'_>>) -> NotifierSpec {
     let mut spec = NotifierSpec {
         r#type: "noop".to_owned(),
@@ -45,23 +45,24 @@ pub(crate) fn read(server: Option<&Section<'_>>) -> NotifierSpec {
     spec
 }
 
-/// Reads `notifier` of a pool, whose work another system places than that of the other pools.
+/// Reads a pool's `notifier` block, which is for pools that use a different workload system than
+/// the rest of the fleet.
 pub(super) fn read_of_pool(pool: &Section<'_>) -> Option<NotifierSpec> {
     if !pool.has("notifier") {
         return None;
     }
     let spec = read(Some(pool));
     if !spec.health_url.is_empty() {
-        let message = "`health_url` is told of all nodes; it belongs to `server.notifier`";
+        let message = "`health_url` applies to all nodes; set it in `server.notifier`";
         pool.problem("notifier", message);
     }
     Some(spec)
 }
 
-/// The keys of a notifier at `path`, for people who compare two configurations.
-pub(super) fn tell(leaves: &mut Leaves, path: &str, notifier: &NotifierSpec) {
+/// Adds a notifier's settings under `path`, for use in a diff.
+pub(super) fn add_leaves(leaves: &mut Leaves, path: &str, notifier: &NotifierSpec) {
     leaves.put(format!("{path}.type"), &notifier.r#type);
-    schedulers::tell(leaves, path, notifier);
+    schedulers::add_leaves(leaves, path, notifier);
     let webhook = |key: &str| format!("{path}.webhook.{key}");
     leaves.put(webhook("cordon_url"), &notifier.cordon_url);
     leaves.put(webhook("uncordon_url"), &notifier.uncordon_url);
@@ -98,8 +99,8 @@ fn read_webhook(webhook: &Section<'_>, spec: &mut NotifierSpec) {
             webhook.problem("headers", message);
         }
         if name.eq_ignore_ascii_case("authorization") && !value.contains("${") {
-            let message = "`authorization` is written out, and so it enters the replicated log; \
-                           write `${VARIABLE}`";
+            let message = "`authorization` has a literal value, so it enters the replicated log; write \
+                 `${VARIABLE}`";
             webhook.warning("headers", message);
         }
         spec.headers.insert(name, value);
@@ -125,7 +126,7 @@ pub(super) fn check_header(name: &str, value: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a text can be the name of an environment variable.
+/// Returns whether `text` is a valid environment variable name.
 pub(crate) fn is_variable_name(text: &str) -> bool {
     let letter = |byte: u8| byte == b'_' || byte.is_ascii_alphabetic();
     let all = text.bytes().all(|byte| letter(byte) || byte.is_ascii_digit());

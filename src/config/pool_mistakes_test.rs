@@ -1,10 +1,9 @@
-//! Pools that are wrong: each mistake by its key, its place and its remedy.
+//! Tests that invalid pools are rejected with the key, the location and a suggested fix.
 
 use rstest::rstest;
 
 use super::mistakes_test::{BASE, in_pool, refusal};
 
-/// Without it a pool that contradicts itself would be found out by what it buys.
 #[rstest]
 #[case::provider(
     "instance_type: t\nmax_nodes: 8\nprovider: g",
@@ -13,7 +12,7 @@ use super::mistakes_test::{BASE, in_pool, refusal};
 #[case::no_provider("instance_type: t\nmax_nodes: 8", "f.yaml:3:3: pools.p.provider: missing")]
 #[case::both(
     "provider: f\nproviders: [{name: f}]\ninstance_type: t\nmax_nodes: 8",
-    "f.yaml:5:5: pools.p.providers: given beside `provider`; keep one"
+    "f.yaml:5:5: pools.p.providers: cannot be combined with `provider`; keep one"
 )]
 #[case::none("providers: []\ninstance_type: t\nmax_nodes: 8", "pools.p.provider: missing")]
 #[case::twice(
@@ -54,19 +53,18 @@ use super::mistakes_test::{BASE, in_pool, refusal};
     "provider: f\ninstance_type: t\nmax_nodes: 8\nmin_nodes: 9",
     "f.yaml:7:16: pools.p.min_nodes: 9 is more than `max_nodes`, which is 8"
 )]
-fn limits_and_providers(#[case] keys: &str, #[case] expected: &str) {
+fn invalid_pool_limits_and_providers_are_rejected(#[case] keys: &str, #[case] expected: &str) {
     let refused = refusal(&in_pool(keys));
     assert!(refused.contains(expected), "{keys}\n{refused}");
 }
 
-/// Without it a wrong value inside an otherwise good pool could pass.
 #[rstest]
 #[case::strategy(
     "strategy: cheapest",
     "f.yaml:7:15: pools.p.strategy: unknown value `cheapest`; one of priority,"
 )]
 #[case::near_strategy("strategy: roundrobin", "did you mean `round-robin`?")]
-#[case::own_label(
+#[case::reserved_label(
     "labels: {navarch.pool: x}",
     "labels that start with `navarch.` are set by Navarch"
 )]
@@ -85,7 +83,7 @@ fn limits_and_providers(#[case] keys: &str, #[case] expected: &str) {
     "f.yaml:12:25: pools.p.setup_commands[1]: there is no variable `{{.NodeId}}`; did you mean `{{.NodeID}}`?"
 )]
 #[case::region_list("region: [a]", "pools.p.region: expected text, found a list")]
-#[case::region_lines("region: \"a\\nb\"", "holds a control character or a line break")]
+#[case::region_lines("region: \"a\\nb\"", "contains a control character or a line break")]
 #[case::zones_item("zones: [a, [b]]", "pools.p.zones[1]: expected text, found a list")]
 #[case::no_type("autoscaling: {scale_up_at: 5}", "pools.p.autoscaling.type: missing")]
 #[case::wrong_type(
@@ -116,7 +114,7 @@ fn limits_and_providers(#[case] keys: &str, #[case] expected: &str) {
 )]
 #[case::no_time(
     "autoscaling: {type: scheduled, schedule: [{start: 9, end: 9}]}",
-    "are both 9, which is no time at all"
+    "are both 9, so the window is empty"
 )]
 #[case::no_end(
     "autoscaling: {type: scheduled, schedule: [{start: 9}]}",
@@ -149,7 +147,7 @@ fn limits_and_providers(#[case] keys: &str, #[case] expected: &str) {
 #[case::no_members("autoscaling: {type: composite}", "pools.p.autoscaling.autoscalers: missing")]
 #[case::two_names(
     "autoscaling: {type: composite, autoscalers: [{type: queue}], strategies: [{type: queue}]}",
-    "given beside `autoscalers`"
+    "is an alias of `autoscalers`, which is also set"
 )]
 #[case::mode(
     "autoscaling: {type: composite, mode: median, autoscalers: [{type: queue}]}",
@@ -163,23 +161,22 @@ fn limits_and_providers(#[case] keys: &str, #[case] expected: &str) {
     "autoscaling: {type: scheduled, schedule: [{start: 1, end: 2, day: [monday]}]}",
     "unknown key `day`; did you mean `days`?"
 )]
-fn pools(#[case] keys: &str, #[case] expected: &str) {
+fn invalid_pool_settings_are_rejected(#[case] keys: &str, #[case] expected: &str) {
     let refused = refusal(&in_pool(&format!("{BASE}{keys}")));
     assert!(refused.contains(expected), "{keys}\n{refused}");
 }
 
-/// Without it a pool would be held, or scaled by the wrong figures, for a slip in its sources.
 #[rstest]
 #[case::near_source("{order: [pushd]}", "unknown source `pushd`; did you mean `pushed`?")]
 #[case::source("{order: [slurm]}", "one of pushed, prometheus, heartbeats, or `x-...`")]
 #[case::no_source("{order: []}", "pools.p.metrics.order: names no source")]
 #[case::twice("{order: [pushed, pushed]}", "`pushed` is named twice")]
-#[case::unasked("{order: [prometheus]}", "there is no `prometheus` block")]
+#[case::missing_prometheus_block("{order: [prometheus]}", "there is no `prometheus` block")]
 #[case::no_url("{prometheus: {queries: {queue_depth: q}}}", "metrics.prometheus.url: missing")]
 #[case::scheme("{prometheus: {url: 'p:9090', queries: {queue_depth: q}}}", "is not a URL")]
 #[case::password(
     "{prometheus: {url: 'http://me:pw@p', queries: {queue_depth: q}}}",
-    "holds a user name or password; use `username` and `password_env`"
+    "contains a user name or password; use `username` and `password_env`"
 )]
 #[case::url_query(
     "{prometheus: {url: 'http://p/api/v1/query?query=up', queries: {queue_depth: q}}}",
@@ -190,7 +187,7 @@ fn pools(#[case] keys: &str, #[case] expected: &str) {
     "{prometheus: {url: 'http://p', queries: {queue: q}}}",
     "unknown key `queue`; did you mean `queue_depth`?"
 )]
-#[case::patience(
+#[case::timeout_too_long(
     "{prometheus: {url: 'http://p', queries: {queue_depth: q}, timeout: 61s}}",
     "61000 ms is longer than `1m`"
 )]
@@ -198,7 +195,7 @@ fn pools(#[case] keys: &str, #[case] expected: &str) {
     "{prometheus: {url: 'http://p', queries: {queue_depth: q}, token_env: secret-key}}",
     "expected the name of an environment variable"
 )]
-fn metrics(#[case] block: &str, #[case] expected: &str) {
+fn invalid_pool_metrics_settings_are_rejected(#[case] block: &str, #[case] expected: &str) {
     let refused = refusal(&in_pool(&format!("{BASE}metrics: {block}")));
     assert!(refused.contains(expected), "{block}\n{refused}");
     assert!(!refused.contains("me:pw"), "{refused}");

@@ -66,16 +66,16 @@ const MARKETS: [&str; 6] =
 const STRATEGIES: [&str; 4] = ["priority", "cost", "availability", "round-robin"];
 
 const MINUTE_MS: u64 = 60_000;
-/// Nodes of one pool.
+/// Upper bound for a pool's node counts.
 const MAX_NODES: u32 = 1_000_000;
-/// Bytes of one set-up command.
+/// Maximum size of one setup command, in bytes.
 const MAX_COMMAND: usize = 65_536;
-/// Labels of one pool: every machine carries them.
+/// Maximum number of labels per pool. Each label is applied to every machine.
 const MAX_LABELS: usize = 64;
-/// Labels that we put on machines ourselves.
-const OWN_LABELS: &str = "navarch.";
+/// Prefix of the labels that are reserved for Navarch.
+const RESERVED_LABEL_PREFIX: &str = "navarch.";
 
-/// Reads the `pools` block, ordered by name.
+/// Reads the `pools` block and returns the pools sorted by name.
 pub(crate) fn read(
     file: &Section<'_>,
     providers: &Providers,
@@ -89,20 +89,20 @@ pub(crate) fn read(
         if let Err(message) = check_name(&entry.key) {
             block.report.problem(&block.key(&entry.key), entry.key_span.clone(), message);
         }
-        let place = (entry.key_span.clone(), &entry.node);
-        let section = Section::open(block.report, block.key(&entry.key), place, &KEYS);
+        let location = (entry.key_span.clone(), &entry.node);
+        let section = Section::open(block.report, block.key(&entry.key), location, &KEYS);
         pools.extend(section.map(|section| read_one(&section, &entry.key, providers, defaults)));
     }
     pools.sort_by(|left, right| left.name.cmp(&right.name));
     pools
 }
 
-/// The files that pools name with `user_data_file`.
+/// Returns the pool name and path of each `user_data_file` setting.
 pub(crate) fn user_data_files(file: &Section<'_>) -> Vec<(String, String)> {
     let Some(block) = file.free_section("pools") else { return Vec::new() };
     let named = block.entries().filter_map(|entry| {
-        let place = (entry.key_span.clone(), &entry.node);
-        let section = Section::open_free(block.report, block.key(&entry.key), place)?;
+        let location = (entry.key_span.clone(), &entry.node);
+        let section = Section::open_free(block.report, block.key(&entry.key), location)?;
         let name = section.text("user_data_file").filter(|name| !name.is_empty())?;
         Some((entry.key.clone(), name))
     });
@@ -119,7 +119,7 @@ fn read_one(
     let metrics = metrics::read(section);
     let autoscaling = autoscaling::read(section, "autoscaling", limits);
     if limits.min == 0 {
-        warn_of_no_start(section, autoscaling.as_ref(), metrics.as_ref());
+        warn_if_stuck_at_zero(section, autoscaling.as_ref(), metrics.as_ref());
     }
     let health = PoolHealth::read(section).unwrap_or_else(|| defaults.health.clone());
     let ssh_keys = section.texts("ssh_keys").filter(|keys| !keys.is_empty());
@@ -164,16 +164,17 @@ fn read_one(
     pool
 }
 
-/// Who brings the agent onto new machines; empty: the provider's type decides.
+/// Reads `user_data`, which selects how the agent is installed on new machines. If empty, the
+/// provider type decides.
 fn delivery(section: &Section<'_>) -> String {
-    let told = section.choice("user_data", &["agent", "none"]).unwrap_or_default();
-    if !told.is_empty() && section.has("user_data_file") {
-        section.problem("user_data", "given beside `user_data_file`; keep one of them");
+    let value = section.choice("user_data", &["agent", "none"]).unwrap_or_default();
+    if !value.is_empty() && section.has("user_data_file") {
+        section.problem("user_data", "cannot be combined with `user_data_file`; keep one of them");
     }
-    told
+    value
 }
 
-/// Where the agent's package is.
+/// Reads the URL of the agent package.
 fn package(section: &Section<'_>) -> String {
     let url = section.text("agent_package").unwrap_or_default();
     if !url.is_empty()
@@ -184,8 +185,9 @@ fn package(section: &Section<'_>) -> String {
     url
 }
 
-/// A pool without machines has no utilisation of its own, so that nothing would ever start its first one.
-fn warn_of_no_start(
+/// Warns that a pool that scales on utilization cannot scale up from zero, because an empty pool
+/// reports no utilization.
+fn warn_if_stuck_at_zero(
     section: &Section<'_>,
     autoscaling: Option<&Autoscaling>,
     metrics: Option<&PoolMetricsSpec>,
@@ -195,10 +197,10 @@ fn warn_of_no_start(
         Some(Strategy::Reactive(_))
     );
     let prometheus = metrics.and_then(|metrics| metrics.prometheus.as_ref());
-    let told = prometheus.is_some_and(|spec| !spec.utilization_query.is_empty());
-    if by_utilization && !told {
-        let message = "0 with a strategy that goes by utilisation: without machines there is none, so that only \
-                       `navarch pool report` or `navarch pool scale` starts the first one";
+    let has_query = prometheus.is_some_and(|spec| !spec.utilization_query.is_empty());
+    if by_utilization && !has_query {
+        let message = "0 with a utilization-based strategy: an empty pool reports no utilization, so only \
+             `navarch pool report` or `navarch pool scale` can launch the first machine";
         section.warning("min_nodes", message);
     }
 }
@@ -220,7 +222,7 @@ fn limits(section: &Section<'_>) -> Limits {
 fn choices(section: &Section<'_>, known: &Providers) -> Vec<PoolProvider> {
     let single = section.has("provider");
     if single && section.has("providers") {
-        section.problem("providers", "given beside `provider`; keep one of them");
+        section.problem("providers", "cannot be combined with `provider`; keep one of them");
         return Vec::new();
     }
     if single {
@@ -259,10 +261,10 @@ fn choice(entry: &Section<'_>, known: &Providers) -> PoolProvider {
     if entry.has("on_demand_base") && market.as_deref() != Some("spot") {
         entry.problem(
             "on_demand_base",
-            "is for `market: spot`, of whose machines it keeps some on demand",
+            "applies only to `market: spot`, where it keeps some machines on demand",
         );
     }
-    // The original takes an absent weight and a zero alike.
+    // The Go implementation treats a zero weight as unset.
     let weight = entry.whole("weight", 0..=1_000_000).unwrap_or(0).max(1);
     PoolProvider {
         name,
@@ -299,20 +301,22 @@ fn labels(section: &Section<'_>) -> Vec<(String, String)> {
         if check_name(key).is_err() {
             section.problem(
                 "labels",
-                "a label's key has 1 to 128 bytes, no blanks, no control characters",
+                "a label key must have 1 to 128 bytes and no whitespace or control characters",
             );
         }
-        if key.starts_with(OWN_LABELS) {
+        if key.starts_with(RESERVED_LABEL_PREFIX) {
             section.problem(
                 "labels",
-                format!("`{key}`: labels that start with `{OWN_LABELS}` are set by Navarch"),
+                format!(
+                    "`{key}`: labels that start with `{RESERVED_LABEL_PREFIX}` are set by Navarch"
+                ),
             );
         }
     }
     labels
 }
 
-/// SSH bootstrap, where the pool has set-up commands.
+/// Reads the SSH bootstrap settings. Returns `None` if the pool has no setup commands.
 fn bootstrap(section: &Section<'_>, defaults: &Defaults) -> Option<Bootstrap> {
     let or_default = |key, default: &str| {
         let text = section.text(key).filter(|text| !text.is_empty());

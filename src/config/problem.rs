@@ -2,21 +2,22 @@ use std::{cell::RefCell, fmt, ops::Range, sync::Arc};
 
 use miette::{LabeledSpan, NamedSource, SourceCode};
 
-/// More problems than this in one file are counted, not listed.
+/// Maximum number of problems listed for one file. Further problems are only counted.
 const MAX_LISTED: usize = 50;
 
-/// One thing that is wrong, and where.
+/// A validation error or warning, with its location in the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The key's full name, such as `pools.training.max_nodes`; empty for the file as a whole.
+    /// The full key, such as `pools.training.max_nodes`. Empty if the problem concerns the whole
+    /// file.
     pub key: String,
-    /// What is wrong, and what to write instead.
+    /// A description of the problem and how to fix it.
     pub message: String,
-    /// Bytes of the file's text.
+    /// Byte range in the file.
     pub span: Range<usize>,
-    /// Counted from 1.
+    /// Line number, starting at 1.
     pub line: usize,
-    /// Counted from 1, in characters.
+    /// Column number in characters, starting at 1.
     pub column: usize,
 }
 
@@ -30,8 +31,9 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Everything that is wrong with one file. Displays as one line a problem, `FILE:LINE:COLUMN: KEY:
-/// MESSAGE`; as a [`miette::Diagnostic`] it points at each in the text.
+/// All validation errors in one file. Each is displayed on its own line as
+/// `FILE:LINE:COLUMN: KEY: MESSAGE`. As a [`miette::Diagnostic`], each is also labeled in the
+/// source text.
 #[derive(Debug)]
 pub struct Problems {
     source: NamedSource<Arc<str>>,
@@ -40,12 +42,12 @@ pub struct Problems {
 }
 
 impl Problems {
-    /// The problems in the order of the file; never empty.
+    /// Iterates over the problems in file order. There is always at least one.
     pub fn iter(&self) -> impl Iterator<Item = &Problem> {
         self.found.iter()
     }
 
-    /// The file's name as it was given.
+    /// Returns the name of the file, as passed by the caller.
     pub fn file_name(&self) -> &str {
         self.source.name()
     }
@@ -81,7 +83,7 @@ impl miette::Diagnostic for Problems {
     }
 }
 
-/// Collects problems and warnings while a file is read, so that one run tells all of them.
+/// Collects errors and warnings while a file is read, so that all of them are reported together.
 pub struct Report {
     name: String,
     text: Arc<str>,
@@ -99,22 +101,23 @@ impl Report {
         }
     }
 
-    /// A report on the same text whose problems nobody hears of, for a first look.
-    pub fn aside(&self) -> Self {
+    /// Returns a separate report for the same text, for a preliminary pass whose problems are
+    /// discarded.
+    pub fn scratch(&self) -> Self {
         Self::new(&self.name, &self.text)
     }
 
-    /// Something that makes the file unusable.
+    /// Records an error, which makes the file invalid.
     pub fn problem(&self, key: &str, span: Range<usize>, message: impl Into<String>) {
-        note(&self.problems, self.locate(key, span, message.into()));
+        push_unique(&self.problems, self.locate(key, span, message.into()));
     }
 
-    /// Something that loads but is probably not meant.
+    /// Records a warning about a valid but probably unintended setting.
     pub(crate) fn warning(&self, key: &str, span: Range<usize>, message: impl Into<String>) {
-        note(&self.warnings, self.locate(key, span, message.into()));
+        push_unique(&self.warnings, self.locate(key, span, message.into()));
     }
 
-    /// The warnings, one line each, if there was no problem.
+    /// Returns the formatted warnings, or the errors if any were recorded.
     pub fn finish(self) -> Result<Vec<String>, Box<Problems>> {
         if !self.problems.borrow().is_empty() {
             return Err(self.refuse());
@@ -123,7 +126,7 @@ impl Report {
         Ok(self.warnings.into_inner().into_iter().map(line).collect())
     }
 
-    /// The file cannot be used; a reader that gave up has reported why.
+    /// Returns the recorded errors in file order. At least one error must have been recorded.
     pub fn refuse(self) -> Box<Problems> {
         let mut found = self.problems.into_inner();
         found.sort_by_key(|problem| problem.span.start);
@@ -133,17 +136,17 @@ impl Report {
         Box::new(Problems { source, found, more })
     }
 
-    /// Bytes of the file.
+    /// Returns the length of the file in bytes.
     pub(crate) fn length(&self) -> usize {
         self.text.len()
     }
 
-    /// The slice of the file that a span covers; empty if it covers none.
+    /// Returns the text that `span` covers, or an empty string if the span is out of range.
     pub fn slice(&self, span: &Range<usize>) -> &str {
         self.text.get(span.clone()).unwrap_or_default()
     }
 
-    /// The line, counted from 1, in which a span starts.
+    /// Returns the 1-based number of the line on which `span` starts.
     pub(crate) fn line_of(&self, span: &Range<usize>) -> usize {
         let before = self.text.get(..span.start).unwrap_or(&self.text);
         before.matches('\n').count() + 1
@@ -157,10 +160,10 @@ impl Report {
         Problem { key: key.to_owned(), message, span, line, column }
     }
 }
-/// A part of the file may be read twice.
-fn note(told: &RefCell<Vec<Problem>>, problem: Problem) {
-    let mut told = told.borrow_mut();
-    if !told.contains(&problem) {
-        told.push(problem);
+/// Adds a problem unless it is already recorded, because parts of a file may be read twice.
+fn push_unique(recorded: &RefCell<Vec<Problem>>, problem: Problem) {
+    let mut recorded = recorded.borrow_mut();
+    if !recorded.contains(&problem) {
+        recorded.push(problem);
     }
 }

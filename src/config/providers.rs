@@ -50,11 +50,11 @@ pub(super) const KEYS: [&str; 43] = [
     "schedule_timeout",
 ];
 
-/// The keys that every type reads.
+/// Keys that apply to every provider type.
 const COMMON: [&str; 5] =
     ["type", "max_calls_per_second", "max_concurrent_calls", "launches_per_minute", "mode"];
 
-/// The further keys that a provider type reads.
+/// Additional keys for each provider type.
 const BY_TYPE: [(&str, &[&str]); 9] = [
     ("fake", &["gpu_count", "url", "token_env", "ca_file", "region", "zone"]),
     ("http", &["url", "token_env", "ca_file", "region", "zone"]),
@@ -135,19 +135,19 @@ const BY_TYPE: [(&str, &[&str]); 9] = [
     ),
 ];
 
-/// GPUs of one machine.
+/// Maximum number of GPUs per machine.
 const MAX_GPUS: u32 = 64;
-/// Calls of one provider, a second or at once.
+/// Upper bound for `max_calls_per_second` and `max_concurrent_calls`.
 const MAX_CALLS: u32 = 10_000;
-/// Bytes of a provider's or pool's name.
+/// Maximum length of a provider or pool name, in bytes.
 const MAX_NAME: usize = 128;
 
-/// The `providers` block.
+/// The parsed `providers` block.
 pub(crate) struct Providers {
-    /// Ordered by name.
+    /// Provider specs, sorted by name.
     pub(crate) specs: Vec<ProviderSpec>,
-    /// Names of all entries, those with problems included, so that a pool that uses one is not
-    /// blamed too.
+    /// Names of all entries, including invalid ones, so that a pool that refers to an invalid
+    /// provider does not cause a second error.
     pub(crate) names: Vec<String>,
 }
 
@@ -162,8 +162,8 @@ pub(crate) fn read(file: &Section<'_>) -> Providers {
         if let Err(message) = check_name(&entry.key) {
             block.report.problem(&block.key(&entry.key), entry.key_span.clone(), message);
         }
-        let place = (entry.key_span.clone(), &entry.node);
-        let section = Section::open(block.report, block.key(&entry.key), place, &KEYS);
+        let location = (entry.key_span.clone(), &entry.node);
+        let section = Section::open(block.report, block.key(&entry.key), location, &KEYS);
         providers.specs.extend(section.and_then(|section| read_one(&section, &entry.key)));
     }
     providers.specs.sort_by(|left, right| left.name.cmp(&right.name));
@@ -217,14 +217,15 @@ fn read_one(section: &Section<'_>, name: &str) -> Option<ProviderSpec> {
     if ["docker", "kubernetes"].contains(&kind.as_str()) && !section.has("image") {
         section.missing("image", "navarch:dev");
     }
-    // Management controllers have addresses of their own.
+    // A static provider uses `ca_file` for its BMCs, which have their own URLs.
     if !spec.ca_file.is_empty() && kind != "static" && !spec.url.starts_with("https://") {
         section.problem("ca_file", "needs a `url` that starts with `https://`");
     }
     Some(spec)
 }
 
-/// The name of an environment variable. A secret in its place is not repeated in the message.
+/// Reads the name of an environment variable. An invalid value is not echoed in the error, because
+/// it may be the secret itself.
 pub(crate) fn variable(section: &Section<'_>, key: &str) -> String {
     let name = section.text(key).unwrap_or_default();
     if !name.is_empty() && !is_variable_name(&name) {
@@ -235,7 +236,7 @@ pub(crate) fn variable(section: &Section<'_>, key: &str) -> String {
     name
 }
 
-/// Checks the name of a provider or pool: it becomes part of labels, metrics and machine names.
+/// Validates a provider or pool name, which becomes part of labels, metrics and machine names.
 pub(crate) fn check_name(name: &str) -> Result<(), String> {
     if name.is_empty() {
         return Err("the name is empty".to_owned());
@@ -245,7 +246,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
         return Err(format!("the name has {length} bytes, and at most {MAX_NAME} are allowed"));
     }
     if name.chars().any(|letter| letter.is_control() || letter.is_whitespace()) {
-        return Err("a name has no blanks or control characters".to_owned());
+        return Err("a name must not contain whitespace or control characters".to_owned());
     }
     Ok(())
 }

@@ -25,73 +25,73 @@ pub(super) const KEYS: [&str; 10] = [
     "join_key",
 ];
 
-/// Replicas of a new group; more voters only make writes slower.
+/// Maximum number of initial replicas. More voters would only slow down writes.
 const MAX_INITIAL: usize = 9;
 
-/// Entries between two snapshots, at least and at most: below it a replica would do little else, above it a
-/// restart would apply entries for longer than most wait for it.
+/// Allowed range of `cluster.snapshot_every`. Lower values would make a replica snapshot almost
+/// constantly, and higher values would make restarts too slow.
 const SNAPSHOT_EVERY: RangeInclusive<i64> = 20..=10_000_000;
 
-/// What a configuration file says about the replica that reads it: `cluster.*`, `server.address`,
-/// `server.external_address` and `server.tls`. None of it enters the log.
+/// The replica-local settings of a configuration file: `cluster.*`, `server.address`,
+/// `server.external_address` and `server.tls`. They are not replicated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaConfig {
     /// This replica's name within its group.
     pub name: String,
-    /// Folder of its log and snapshots.
+    /// Directory for the Raft log and snapshots.
     pub data_dir: PathBuf,
-    /// Where it listens for clients: `HOST:PORT` or `:PORT`.
+    /// Listen address for clients, as `HOST:PORT` or `:PORT`.
     pub address: String,
-    /// What agents are told to use: an address or a URL.
+    /// Address or URL that agents are configured to connect to.
     pub external_address: String,
-    /// What other replicas tell clients about it: an address or a URL.
+    /// Address or URL of this replica that other replicas advertise to clients.
     pub advertise_address: String,
-    /// Where it listens for the other replicas: `HOST:PORT` or `:PORT`.
+    /// Listen address for other replicas, as `HOST:PORT` or `:PORT`.
     pub peer_address: String,
-    /// Where the other replicas reach it: `HOST:PORT`.
+    /// Address that other replicas connect to, as `HOST:PORT`.
     pub advertise_peer_address: String,
-    /// All replicas of a new group, or none.
+    /// The members of a new group. May be empty.
     pub initial_replicas: Vec<InitialReplica>,
-    /// How fast it notices that the leader is gone.
+    /// Raft heartbeat and election timings.
     pub timings: Timings,
-    /// Entries between two snapshots at least, if the file says so.
+    /// Minimum number of log entries between snapshots, if configured.
     pub snapshot_every: Option<u64>,
-    /// Certificates for the peer port; without them it speaks plaintext, on loopback only.
+    /// TLS files for the peer port. Without them, the port uses plaintext and must be on loopback.
     pub tls: Option<TlsFiles>,
-    /// The certificate that clients are shown; without one the public port speaks plaintext.
+    /// TLS files for the public port. Without them, the port uses plaintext.
     pub public_tls: Option<CertificateFiles>,
 }
 
 impl ReplicaConfig {
-    /// Whether somebody between a client and this replica could read what they say to each other.
+    /// Returns whether the public port serves plaintext on a non-loopback address.
     pub fn speaks_in_the_clear(&self) -> bool {
         let loopback = Address::parse(&self.address).is_ok_and(|address| address.is_loopback());
         self.public_tls.is_none() && !loopback
     }
 }
 
-/// A replica of a group that is to be formed.
+/// A member of a new group, from `cluster.initial_replicas`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialReplica {
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// Its peer address, `HOST:PORT`.
+    /// The replica's peer address, as `HOST:PORT`.
     pub address: String,
 }
 
-/// Raft's clockwork.
+/// Raft heartbeat and election timings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timings {
-    /// How often the leader is heard.
+    /// Interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// Shortest silence after which a replica may campaign.
+    /// Minimum election timeout.
     pub election_min: Duration,
-    /// Longest such silence; also the leader's lease.
+    /// Maximum election timeout, which is also the duration of the leader's lease.
     pub election_max: Duration,
 }
 
 impl Default for Timings {
-    /// With these a leader that is killed is replaced in about 0.7 s.
+    /// With the default timings, a failed leader is replaced in about 0.7 s.
     fn default() -> Self {
         Self {
             heartbeat: Duration::from_millis(80),
@@ -104,24 +104,24 @@ impl Default for Timings {
 /// PEM files for mutual TLS between replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Certificate of the authority that signed every replica's certificate.
+    /// Certificate of the CA that signed every replica's certificate.
     pub ca: PathBuf,
     /// This replica's certificate.
     pub cert: PathBuf,
-    /// Its private key.
+    /// This replica's private key.
     pub key: PathBuf,
 }
 
-/// PEM files for TLS on the public port. Clients show no certificate: their token says who they are.
+/// PEM files for TLS on the public port. Clients authenticate with tokens instead of certificates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFiles {
-    /// The replica's certificate, and those between it and the authority that clients know.
+    /// The replica's certificate, followed by any intermediate CA certificates.
     pub cert: PathBuf,
-    /// Its private key.
+    /// The replica's private key.
     pub key: PathBuf,
 }
 
-/// Reads the local part of a file that stands in `folder`.
+/// Reads the replica-local settings. Relative paths are resolved against `folder`.
 pub(crate) fn read(
     file: &Section<'_>,
     server: Option<&Section<'_>>,
@@ -169,14 +169,15 @@ pub(crate) fn read(
     config
 }
 
-/// The file of `cluster.join_key`.
+/// Reads the path in `cluster.join_key`.
 pub(crate) fn join_key(file: &Section<'_>, folder: &Path) -> Option<PathBuf> {
     let cluster = file.section("cluster", &KEYS)?;
     let name = cluster.text("join_key").filter(|name| !name.is_empty())?;
     Some(folder.join(name))
 }
 
-/// An address without a host means this machine to those who are told of it.
+/// Replaces an empty or wildcard host with the loopback address, so that the address can be
+/// advertised.
 fn with_host(address: &str) -> String {
     match Address::parse(address) {
         Ok(parsed) if parsed.host.is_empty() || parsed.host == "0.0.0.0" => {
@@ -187,7 +188,7 @@ fn with_host(address: &str) -> String {
     }
 }
 
-/// Clients that are told of a replica must know that it speaks TLS alone.
+/// Adds `https://` to an advertised address if the port serves TLS, so that clients know to use it.
 fn with_scheme(address: String, tls: bool) -> String {
     if tls && !address.contains("://") { format!("https://{address}") } else { address }
 }
@@ -204,13 +205,13 @@ fn listen(section: Option<&Section<'_>>, key: &str) -> Option<String> {
 fn reachable(section: Option<&Section<'_>>, key: &str) -> Option<String> {
     let text = listen(section, key)?;
     if Address::parse(&text).is_ok_and(|address| !address.is_reachable()) {
-        let message = format!("`{text}` reaches nobody: name one host and one port");
+        let message = format!("`{text}` is not a reachable address: specify a host and a port");
         section?.problem(key, message);
     }
     Some(text)
 }
 
-/// `HOST:PORT`, `:PORT` or an HTTP URL.
+/// Reads an endpoint, given as `HOST:PORT`, `:PORT` or an HTTP URL.
 fn endpoint(section: Option<&Section<'_>>, key: &str) -> Option<String> {
     let section = section?;
     let text = section.text(key).filter(|text| !text.is_empty())?;
@@ -305,7 +306,7 @@ fn check(cluster: &Section<'_>, config: &ReplicaConfig) {
         && listed.address != config.advertise_peer_address
     {
         let message = format!(
-            "differs from `{}`, which `initial_replicas` says of {}",
+            "differs from `{}`, the address that `initial_replicas` lists for {}",
             listed.address, listed.name
         );
         cluster.problem("advertise_peer_address", message);
@@ -315,18 +316,18 @@ fn check(cluster: &Section<'_>, config: &ReplicaConfig) {
     }
     let others =
         config.initial_replicas.iter().map(|replica| ("initial_replicas", &replica.address));
-    let own = [
+    let local = [
         ("peer_address", &config.peer_address),
         ("advertise_peer_address", &config.advertise_peer_address),
     ];
-    let open = own.into_iter().chain(others).find(|(key, address)| {
+    let open = local.into_iter().chain(others).find(|(key, address)| {
         let parsed = Address::parse(address);
         cluster.has(key) && parsed.is_ok_and(|address| !address.is_loopback())
     });
     if let Some((key, address)) = open {
         let message = format!(
-            "`{address}` is not on loopback, so the peer port needs certificates: \
-             add `tls: {{ca, cert, key}}` (`navarch tls init` makes them)"
+            "`{address}` is not on loopback, so the peer port needs certificates: add `tls: \
+             {{ca, cert, key}}` (`navarch tls init` generates them)"
         );
         cluster.problem(key, message);
     }

@@ -9,7 +9,7 @@ pub(super) const SLURM_KEYS: [&str; 4] = ["url", "user", "jwt_key_file", "token_
 pub(super) const KUBERNETES_KEYS: [&str; 2] = ["kubeconfig", "context"];
 pub(super) const WORKLOAD_KEYS: [&str; 3] = ["partition", "node_labels", "drain_deadline"];
 
-/// Reads how a scheduler is reached, out of the block that names it.
+/// Reads the Slurm or Kubernetes connection settings from a notifier block.
 pub(super) fn read(block: &Section<'_>, spec: &mut NotifierSpec) {
     let slurm = block.section("slurm", &SLURM_KEYS);
     let kubernetes = block.section("kubernetes", &KUBERNETES_KEYS);
@@ -24,7 +24,8 @@ pub(super) fn read(block: &Section<'_>, spec: &mut NotifierSpec) {
         {
             section.warning(
                 key,
-                "each replica reads a relative path from its working folder; give an absolute path",
+                "each replica resolves a relative path against its working directory; use an \
+                 absolute path",
             );
         }
     }
@@ -58,7 +59,7 @@ fn read_slurm(slurm: &Section<'_>) -> SlurmSpec {
     match (jwt_key_file.is_empty(), token_env.is_empty()) {
         (true, true) => slurm.missing("jwt_key_file", "/etc/navarch/jwt.key"),
         (false, false) => {
-            slurm.problem("token_env", "given beside `jwt_key_file`; keep one of them");
+            slurm.problem("token_env", "cannot be combined with `jwt_key_file`; keep one of them");
         }
         _ => {}
     }
@@ -69,7 +70,7 @@ fn read_slurm(slurm: &Section<'_>) -> SlurmSpec {
     SlurmSpec { url, user: text("user"), jwt_key_file, token_env }
 }
 
-/// Reads `workload` of a pool: which work is for its machines.
+/// Reads a pool's `workload` block, which selects the workloads that run on its machines.
 pub(super) fn read_workload(pool: &Section<'_>) -> Option<Workload> {
     let block = pool.section("workload", &WORKLOAD_KEYS)?;
     Some(Workload {
@@ -79,7 +80,7 @@ pub(super) fn read_workload(pool: &Section<'_>) -> Option<Workload> {
     })
 }
 
-pub(super) fn tell(leaves: &mut Leaves, path: &str, notifier: &NotifierSpec) {
+pub(super) fn add_leaves(leaves: &mut Leaves, path: &str, notifier: &NotifierSpec) {
     if let Some(slurm) = &notifier.slurm {
         leaves.put(format!("{path}.slurm.url"), &slurm.url);
         leaves.put(format!("{path}.slurm.user"), &slurm.user);
@@ -92,7 +93,7 @@ pub(super) fn tell(leaves: &mut Leaves, path: &str, notifier: &NotifierSpec) {
     }
 }
 
-pub(super) fn tell_workload(leaves: &mut Leaves, path: &str, workload: &Workload) {
+pub(super) fn add_workload_leaves(leaves: &mut Leaves, path: &str, workload: &Workload) {
     leaves.put(format!("{path}.partition"), &workload.partition);
     for (name, value) in &workload.node_labels {
         leaves.put(format!("{path}.node_labels.{name}"), format!("`{value}`"));

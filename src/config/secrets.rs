@@ -7,19 +7,21 @@ use navarch_proto::fleet::{
 
 use super::{address::check_url, notifier::is_variable_name, section::Section};
 
-/// Which variables of the environment may be sent where: `server.secrets`. Without it any may be sent anywhere.
+/// The `server.secrets` allowlist: the origins that each environment variable may be sent to. If it
+/// is unset, all destinations are allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecretRules(Option<Arc<BTreeMap<String, Vec<Origin>>>>);
 
-/// The tokens of Navarch itself, which are sent to nobody: whoever may change the configuration would have them.
-pub const OWN_TOKENS: [&str; 4] = [
+/// Environment variables that contain Navarch's tokens. They are never sent anywhere, because
+/// anyone who can change the configuration could otherwise obtain them.
+pub const NAVARCH_TOKENS: [&str; 4] = [
     "NAVARCH_AUTH_TOKEN",
     "NAVARCH_AGENT_TOKEN",
     "NAVARCH_AUTH_TOKEN_OLD",
     "NAVARCH_AGENT_TOKEN_OLD",
 ];
 
-/// Whom a url calls: scheme, host and port.
+/// A URL's scheme, host and port.
 type Origin = (Scheme, String, u16);
 
 pub(super) fn read(server: Option<&Section<'_>>) -> SecretRules {
@@ -32,8 +34,8 @@ pub(super) fn read(server: Option<&Section<'_>>) -> SecretRules {
         if !is_variable_name(variable) {
             block.problem(variable, "is not the name of an environment variable");
         }
-        if OWN_TOKENS.contains(&variable) {
-            block.problem(variable, "a token of Navarch's own is sent to nobody");
+        if NAVARCH_TOKENS.contains(&variable) {
+            block.problem(variable, "Navarch's tokens cannot be sent to external services");
         }
         let urls = block.texts(variable).unwrap_or_default();
         let origins = urls.iter().filter_map(|url| match allowed(url) {
@@ -48,20 +50,23 @@ pub(super) fn read(server: Option<&Section<'_>>) -> SecretRules {
     SecretRules(Some(Arc::new(rules)))
 }
 
-/// An entry of the list. What stands behind the port is not compared, for a url can spell it in many ways.
+/// Parses an allowlist entry. Paths are not allowed, because a URL can spell the same path in many
+/// ways.
 fn allowed(url: &str) -> Result<Origin, String> {
     check_url(url)?;
     let uri: Option<Uri> = url.parse().ok();
     let is_plain = uri.is_some_and(|uri| uri.path() == "/" && uri.query().is_none());
     let origin = origin(url).filter(|_| is_plain);
-    origin.ok_or_else(|| format!("`{url}`: write `https://HOST:PORT` alone; all paths there count"))
+    origin.ok_or_else(|| {
+        format!("`{url}`: write only `https://HOST:PORT`; the rule applies to all paths")
+    })
 }
 
 fn origin(url: &str) -> Option<Origin> {
     let uri: Uri = url.parse().ok()?;
     let scheme = uri.scheme()?.clone();
-    let usual = if scheme == Scheme::HTTPS { 443 } else { 80 };
-    Some((scheme, uri.host()?.to_ascii_lowercase(), uri.port_u16().unwrap_or(usual)))
+    let default_port = if scheme == Scheme::HTTPS { 443 } else { 80 };
+    Some((scheme, uri.host()?.to_ascii_lowercase(), uri.port_u16().unwrap_or(default_port)))
 }
 
 fn forbidden(variable: &str, url: &str) -> String {
@@ -71,7 +76,8 @@ fn forbidden(variable: &str, url: &str) -> String {
 }
 
 impl SecretRules {
-    /// Whether the value of `variable` may be sent to `url`; an empty name or url is no call.
+    /// Checks that the value of `variable` may be sent to `url`. An empty name or URL is always
+    /// allowed.
     pub(crate) fn check(&self, variable: &str, url: &str) -> Result<(), String> {
         let Some(rules) = self.0.as_ref().filter(|_| !variable.is_empty() && !url.is_empty())
         else {
@@ -84,7 +90,8 @@ impl SecretRules {
         Err(forbidden(variable, url))
     }
 
-    /// The same for a cloud, by the credentials that its type goes by. At its usual address it may have its usual ones.
+    /// Checks the credentials that a provider would send. A cloud's default credentials are always
+    /// allowed at its default endpoint.
     pub fn check_provider(&self, spec: &ProviderSpec) -> Result<(), String> {
         let (variable, url) = match (spec.r#type.as_str(), spec.api_key_env.as_str()) {
             ("lambda", "") => ("LAMBDA_API_KEY", spec.url.as_str()),
@@ -98,10 +105,10 @@ impl SecretRules {
         spec.hosts.iter().try_for_each(|host| self.check(&host.bmc_password_env, &host.bmc_url))
     }
 
-    /// The same for a workload system: each `${VARIABLE}` in its headers is sent to all of its urls.
+    /// Checks a notifier. Each `${VARIABLE}` in its headers is sent to all of its URLs.
     pub fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
         if let Some(slurm) = &spec.slurm {
-            // Tokens that a key file signs go by the name that Slurm has for them.
+            // Tokens signed with a key file are checked under Slurm's variable name, `SLURM_JWT`.
             let variable = if slurm.token_env.is_empty() { "SLURM_JWT" } else { &slurm.token_env };
             self.check(variable, &slurm.url)?;
         }
@@ -119,7 +126,8 @@ impl SecretRules {
         Ok(())
     }
 
-    /// The same for notifications. `secret_url` is the value of `url_env`, which no message shows.
+    /// Checks the alert notifications. `secret_url` is the value of `url_env`, and never appears in
+    /// an error.
     pub fn check_notifications(
         &self,
         spec: &NotificationsSpec,
@@ -136,13 +144,13 @@ impl SecretRules {
         })
     }
 
-    /// The same for a Prometheus server.
+    /// Checks the credentials for a Prometheus server.
     pub fn check_prometheus(&self, spec: &PrometheusSpec) -> Result<(), String> {
         self.check(&spec.token_env, &spec.url)?;
         self.check(&spec.password_env, &spec.url)
     }
 
-    /// What the fleet of the same file needs and would not get.
+    /// Returns a warning for each secret that `fleet` needs but these rules would withhold.
     pub(super) fn withheld(&self, fleet: &FleetSpec) -> Vec<String> {
         let clouds = fleet.providers.iter().map(|spec| self.check_provider(spec));
         let notifier = fleet.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
@@ -155,7 +163,7 @@ impl SecretRules {
             .chain(prometheus.map(|spec| self.check_prometheus(spec)))
             .chain(notifications.map(|spec| self.check_notifications(spec, None)))
             .filter_map(Result::err)
-            // The warning names the key itself.
+            // The warning is already prefixed with the key.
             .map(|what| what.trim_start_matches("server.secrets ").to_owned())
             .collect()
     }
@@ -170,9 +178,8 @@ mod tests {
         parse_whole(text, "f.yaml").unwrap().1.secrets
     }
 
-    /// Without it whoever may change the configuration could have the token of a cloud sent to a server of their own.
     #[test]
-    fn a_variable_goes_where_the_file_lets_it_go() {
+    fn secret_may_only_be_sent_to_listed_origins() {
         let rules = rules("server: {secrets: {RACK: [https://racks.example, 'http://[::1]:80']}}");
         for url in ["https://racks.example/v1", "https://RACKS.example:443", "http://[::1]/x"] {
             assert_eq!(rules.check("RACK", url), Ok(()), "{url}");
@@ -193,17 +200,20 @@ mod tests {
             headers: BTreeMap::from([("x".to_owned(), "a ${RACK} b ${OTHER}".to_owned())]),
             ..NotifierSpec::default()
         };
-        assert_eq!(rules.check_notifier(&notifier), Ok(()), "nobody is called");
+        assert_eq!(
+            rules.check_notifier(&notifier),
+            Ok(()),
+            "a notifier without URLs sends nothing"
+        );
         notifier.drain_url = "https://racks.example".to_owned();
         assert!(rules.check_notifier(&notifier).unwrap_err().contains("OTHER"));
         assert_eq!(SecretRules::default().check("ANY", "https://anywhere"), Ok(()));
     }
 
-    /// Without it the key of a rack could be sent to any address as that of a cloud.
     #[test]
-    fn clouds_have_their_usual_credentials_at_their_usual_address() {
+    fn default_cloud_credentials_are_allowed_only_at_default_endpoint() {
         let rules = rules("server: {secrets: {RACK: [https://racks.example]}}");
-        for (kind, variable, url, may) in [
+        for (kind, variable, url, is_allowed) in [
             ("lambda", "", "", true),
             ("lambda", "", "https://evil", false),
             ("lambda", "RACK", "", false),
@@ -217,35 +227,35 @@ mod tests {
                 url: url.to_owned(),
                 ..ProviderSpec::default()
             };
-            assert_eq!(rules.check_provider(&spec).is_ok(), may, "{kind} {variable} {url}");
+            assert_eq!(rules.check_provider(&spec).is_ok(), is_allowed, "{kind} {variable} {url}");
         }
     }
 
-    /// Without it any variable could leave as the password of a host, or in a notification.
     #[test]
-    fn hosts_and_secret_urls_are_checked_too() {
+    fn secret_rules_apply_to_bmc_passwords_and_notification_urls() {
         let rules = rules("server: {secrets: {KEY: [https://listed.example]}}");
         let notifications = NotificationsSpec {
             url_env: "HOOK".to_owned(),
             template: "${KEY}".to_owned(),
             ..NotificationsSpec::default()
         };
-        for (url, may) in [("https://listed.example/x", true), ("https://other.example/x", false)] {
+        for (url, is_allowed) in
+            [("https://listed.example/x", true), ("https://other.example/x", false)]
+        {
             let host = navarch_proto::fleet::StaticHost {
                 bmc_url: url.to_owned(),
                 bmc_password_env: "KEY".to_owned(),
                 ..Default::default()
             };
             let provider = ProviderSpec { hosts: vec![host], ..ProviderSpec::default() };
-            assert_eq!(rules.check_provider(&provider).is_ok(), may, "{url}");
+            assert_eq!(rules.check_provider(&provider).is_ok(), is_allowed, "{url}");
             let refusal = rules.check_notifications(&notifications, Some(url)).err();
-            assert_eq!(refusal, (!may).then(|| forbidden("KEY", "the url in HOOK")));
+            assert_eq!(refusal, (!is_allowed).then(|| forbidden("KEY", "the url in HOOK")));
         }
     }
 
-    /// Without it a pool would buy nothing, and only its explanation say why.
     #[test]
-    fn a_file_that_withholds_its_own_tokens_is_warned_of() {
+    fn config_that_withholds_a_secret_it_needs_produces_warning() {
         let text = "server: {secrets: {RACK: [https://other.example]}}\n\
                     providers: {rack: {type: http, url: 'https://racks.example', token_env: RACK}}";
         let warnings = parse_whole(text, "f.yaml").unwrap().0.warnings;
@@ -255,14 +265,16 @@ mod tests {
         );
     }
 
-    /// Without it a rule that says nothing, or lets our own tokens out, would be taken for one that protects.
     #[test]
-    fn mistakes_are_told() {
+    fn invalid_secret_rules_are_rejected() {
         for (secrets, expected) in [
             ("{RACK: [https://racks.example/v1]}", "HOST:PORT"),
             ("{RACK: [racks]}", "not a URL"),
             ("{'RA CK': [https://racks.example]}", "environment variable"),
-            ("{NAVARCH_AUTH_TOKEN: [https://racks.example]}", "sent to nobody"),
+            (
+                "{NAVARCH_AUTH_TOKEN: [https://racks.example]}",
+                "cannot be sent to external services",
+            ),
         ] {
             let text = refusal(&format!("server: {{secrets: {secrets}}}"));
             assert!(text.contains(expected), "{secrets}: {text}");

@@ -6,29 +6,29 @@ use super::{
     problem::Report,
 };
 
-/// Entries of one list or map.
+/// Maximum number of entries in one list or map.
 const MAX_ENTRIES: usize = 10_000;
 
-/// A map of the file under reading. Its getters answer `None` for a key that is absent, null or
-/// wrong; what is wrong goes to the report, so that reading goes on and finds the rest.
+/// A YAML map that is being read. Getters return `None` for a key that is absent, null or invalid.
+/// Errors go to the report, so that reading continues and finds the remaining ones.
 pub struct Section<'a> {
     pub report: &'a Report,
-    /// The keys that lead here, such as `pools.training`; empty at the top.
+    /// The key path of this map, such as `pools.training`. Empty at the top level.
     pub path: String,
-    /// Where to point when something is missing here.
+    /// The location that is reported for missing keys.
     pub at: Range<usize>,
     entries: Vec<&'a Entry>,
 }
 
 impl<'a> Section<'a> {
-    /// Opens a map all of whose keys are known. A null is an empty map.
+    /// Opens a map and reports any key that is not in `known`. Null is treated as an empty map.
     pub fn open(
         report: &'a Report,
         path: String,
-        place: (Range<usize>, &'a Node),
+        location: (Range<usize>, &'a Node),
         known: &[&str],
     ) -> Option<Self> {
-        let section = Self::open_free(report, path, place)?;
+        let section = Self::open_free(report, path, location)?;
         for entry in &section.entries {
             if !known.contains(&entry.key.as_str()) {
                 section.unknown(entry, known);
@@ -37,7 +37,7 @@ impl<'a> Section<'a> {
         Some(section)
     }
 
-    /// Opens a map whose keys are names that the file's author chose.
+    /// Opens a map whose keys are user-defined names.
     pub fn open_free(
         report: &'a Report,
         path: String,
@@ -87,7 +87,7 @@ impl<'a> Section<'a> {
         self.report.problem(&self.key(&second.key), second.key_span.clone(), message);
     }
 
-    /// The full name of a key here.
+    /// Returns the full path of `key` in this map.
     pub fn key(&self, key: &str) -> String {
         match self.path.is_empty() {
             true => shown(key),
@@ -95,28 +95,28 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// All entries, in the file's order.
+    /// Iterates over the entries in file order.
     pub fn entries(&self) -> impl Iterator<Item = &'a Entry> + '_ {
         self.entries.iter().copied()
     }
 
-    /// Whether the key is there with a value.
+    /// Returns whether `key` is present and not null.
     pub fn has(&self, key: &str) -> bool {
         self.entry(key).is_some()
     }
 
-    /// The entry of a key that has a value.
+    /// Returns the entry for `key`, unless it is absent or null.
     pub fn entry(&self, key: &str) -> Option<&'a Entry> {
         let found = self.entries.iter().find(|entry| entry.key == key);
         found.copied().filter(|entry| !matches!(entry.node.value, Value::Null))
     }
 
-    /// Reports a problem with the key's value, or with the section where the key is absent.
+    /// Reports an error at the key's value, or at this section if the key is absent.
     pub fn problem(&self, key: &str, message: impl Into<String>) {
         self.report.problem(&self.key(key), self.span_of(key), message);
     }
 
-    /// Reports what loads but is probably not meant.
+    /// Reports a warning about a valid but probably unintended value.
     pub(crate) fn warning(&self, key: &str, message: impl Into<String>) {
         self.report.warning(&self.key(key), self.span_of(key), message);
     }
@@ -129,7 +129,7 @@ impl<'a> Section<'a> {
         })
     }
 
-    /// Reports that a key must be given.
+    /// Reports that a required key is missing.
     pub fn missing(&self, key: &str, example: &str) {
         let message = format!("missing; write for example `{key}: {example}`");
         self.report.problem(&self.key(key), self.at.clone(), message);
@@ -141,20 +141,21 @@ impl<'a> Section<'a> {
         self.problem(key, format!("expected {expected}, found {found}"));
     }
 
-    /// The map under a key, its keys known; `None` if the key is absent or null.
+    /// Opens the map under `key`, which may contain only `known` keys. Returns `None` if the key is
+    /// absent or null.
     pub fn section(&self, key: &str, known: &[&str]) -> Option<Section<'a>> {
         let entry = self.entry(key)?;
-        let place = (entry.key_span.clone(), &entry.node);
-        Section::open(self.report, self.key(key), place, known)
+        let location = (entry.key_span.clone(), &entry.node);
+        Section::open(self.report, self.key(key), location, known)
     }
 
-    /// The map under a key, its keys free.
+    /// Opens the map under `key`, which may contain any keys.
     pub fn free_section(&self, key: &str) -> Option<Section<'a>> {
         let entry = self.entry(key)?;
         Section::open_free(self.report, self.key(key), (entry.key_span.clone(), &entry.node))
     }
 
-    /// The maps in the list under a key.
+    /// Opens each map in the list under `key`.
     pub fn sections(&self, key: &str, known: &[&str]) -> Vec<Section<'a>> {
         let open = |(path, node): (String, &'a Node)| {
             Section::open(self.report, path, (self.first_key(key, node), node), known)
@@ -162,7 +163,8 @@ impl<'a> Section<'a> {
         self.items(key).into_iter().filter_map(open).collect()
     }
 
-    /// Points at the first key of an item, which reads better than at all its lines.
+    /// Returns the location of a list item's first key, which is clearer in errors than the whole
+    /// item.
     fn first_key(&self, key: &str, node: &Node) -> Range<usize> {
         match &node.value {
             Value::Map(entries) if !entries.is_empty() => entries[0].key_span.clone(),
@@ -171,7 +173,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// The items of the list under a key, each with its full name.
+    /// Returns the items of the list under `key`, each with its full path.
     pub(super) fn items(&self, key: &str) -> Vec<(String, &'a Node)> {
         let Some(entry) = self.entry(key) else {
             return Vec::new();
@@ -191,7 +193,7 @@ impl<'a> Section<'a> {
     }
 }
 
-/// What a value is, for a message: short, and on one line.
+/// Returns a short, single-line description of a value for error messages.
 pub(super) fn describe(node: &Node) -> String {
     match &node.value {
         Value::Null => "nothing".to_owned(),
@@ -202,8 +204,8 @@ pub(super) fn describe(node: &Node) -> String {
     }
 }
 
-/// A text from the file as a message may show it: at most 60 characters, none of them control
-/// characters.
+/// Prepares text from the file for a message by truncating it to 60 characters and replacing
+/// control characters.
 pub(super) fn shown(text: &str) -> String {
     let clean = |letter: char| {
         if letter.is_control() { '\u{fffd}' } else { letter }

@@ -42,10 +42,10 @@ const SECOND_MS: u64 = 1_000;
 const MINUTE_MS: u64 = 60 * SECOND_MS;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
-/// Nodes and heartbeats a second that any group could carry.
+/// Upper bound for the node count and rate limits in `server`.
 const MAX_NODES: u32 = 10_000_000;
 
-/// Reads what `server` and `instance_manager` say about the fleet.
+/// Reads the fleet settings from the `server` and `instance_manager` blocks.
 pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) -> Settings {
     let period = |section: Option<&Section<'_>>, key| section?.duration_ms(key, Zero::Refused);
     let count = |key| server?.whole(key, 1..=MAX_NODES);
@@ -65,7 +65,7 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         health_check_interval_ms: period(server, "health_check_interval").unwrap_or(MINUTE_MS),
         autoscale_interval_ms: period(server, "autoscale_interval").unwrap_or(30 * SECOND_MS),
         enabled_health_checks: health_checks(server),
-        // Only a file that sets it needs level 2.
+        // The default is 0, so that only a file that sets this key requires feature level 2.
         boot_timeout_ms: period(manager, "boot_timeout").unwrap_or(0),
         registration_timeout_ms: period(manager, "registration_timeout").unwrap_or(10 * MINUTE_MS),
         stale_check_interval_ms: period(manager, "stale_check_interval").unwrap_or(MINUTE_MS),
@@ -87,7 +87,8 @@ pub(crate) fn read(server: Option<&Section<'_>>, manager: Option<&Section<'_>>) 
         breaker_open_percent: breaker.open_percent,
         breaker_close_percent: breaker.close_percent,
         losses_a_minute_percent: breaker.losses_a_minute_percent,
-        // Replicas of the first release do not know them: only whoever sets them needs level 1.
+        // The first release does not support these keys. They default to 0, so that only a file
+        // that sets them requires feature level 1.
         min_ready_ms: period(manager, "min_ready_time").unwrap_or(0),
         launch_backoff_ms: period(manager, "launch_backoff").unwrap_or(0),
         shared_agent_token_refused: server
@@ -104,7 +105,7 @@ fn health_checks(server: Option<&Section<'_>>) -> Vec<String> {
     };
     for (position, check) in checks.iter().enumerate() {
         if check.is_empty() {
-            server.problem(KEY, "a check has a name, such as `nvml`");
+            server.problem(KEY, "a check name must not be empty; use a name such as `nvml`");
         }
         if checks[..position].contains(check) {
             server.problem(KEY, format!("`{check}` is named twice"));

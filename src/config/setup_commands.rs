@@ -1,4 +1,5 @@
-//! Set-up commands are templates: `{{.NodeID}}` stands for the id under which the machine's agent registers.
+//! Templates in setup commands. For example, `{{.NodeID}}` expands to the ID that the machine's
+//! agent registers with.
 
 use std::borrow::Cow;
 
@@ -8,25 +9,26 @@ use super::{
     section::{Section, shown},
 };
 
-/// What commands may name, as `{{.NodeID}}`.
+/// Variables that setup commands may use, written as `{{.NodeID}}`.
 pub(crate) const VARIABLES: [&str; 6] =
     ["ControlPlane", "Pool", "NodeID", "Provider", "Region", "InstanceType"];
 
-/// Why a template cannot be used, and the byte at which the wrong part begins.
+/// A template syntax error and the byte offset at which it starts.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TemplateError {
     at: usize,
     pub message: String,
 }
 
-/// A part of a template.
+/// A literal or variable segment of a template.
 #[derive(Debug, PartialEq, Eq)]
 enum Part<'a> {
     Text(Cow<'a, str>),
     Variable(&'static str),
 }
 
-/// The command of `template`. What `value` says of a variable is quoted for the shell where it has to be.
+/// Renders `template` as a shell command. `value` supplies each variable, and the result is
+/// shell-quoted if necessary.
 pub fn render(template: &str, value: impl Fn(&str) -> String) -> Result<String, TemplateError> {
     let parts = parts(template)?;
     let text = |part| match part {
@@ -36,7 +38,7 @@ pub fn render(template: &str, value: impl Fn(&str) -> String) -> Result<String, 
     Ok(parts.into_iter().map(text).collect())
 }
 
-/// `text` as one word of a POSIX shell.
+/// Quotes `text` as a single POSIX shell word.
 pub fn quoted(text: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "_@%+=:,./-".contains(letter);
     if !text.is_empty() && text.chars().all(plain) {
@@ -60,7 +62,8 @@ fn parts(template: &str) -> Result<Vec<Part<'_>>, TemplateError> {
         }
         let begin = at + opening;
         let mut action = &template[begin + 2..];
-        // As in Go: `{{- ` takes away the blanks before it, ` -}}` those behind it.
+        // As in Go templates, `{{- ` trims the preceding whitespace and ` -}}` trims the following
+        // whitespace.
         if action.starts_with('-') && action[1..].starts_with(char::is_whitespace) {
             before = before.trim_end();
             action = &action[1..];
@@ -78,15 +81,15 @@ fn parts(template: &str) -> Result<Vec<Part<'_>>, TemplateError> {
     }
 }
 
-/// What stands between the braces, and what follows it.
+/// Parses the action after `{{`, and returns it with the remaining text.
 fn read_action(action: &str) -> Result<(Option<Part<'_>>, &str), String> {
     if let Some(comment) = action.strip_prefix("/*") {
-        let (_, left) = comment.split_once("*/").ok_or("a comment has no end")?;
+        let (_, left) = comment.split_once("*/").ok_or("unterminated comment")?;
         return Ok((None, left));
     }
     for quote in ['"', '`'] {
         if let Some(text) = action.strip_prefix(quote) {
-            let (text, left) = text.split_once(quote).ok_or("a quoted text has no end")?;
+            let (text, left) = text.split_once(quote).ok_or("unterminated string")?;
             return Ok((Some(Part::Text(text.into())), left));
         }
     }
@@ -100,7 +103,8 @@ fn read_action(action: &str) -> Result<(Option<Part<'_>>, &str), String> {
 }
 
 fn unknown_action() -> String {
-    "between `{{` and `}}` only a variable such as `.NodeID` can stand; for the braces themselves write `{{\"{{\"}}`"
+    "between `{{` and `}}` only a variable such as `.NodeID` is allowed; for literal braces \
+     write `{{\"{{\"}}`"
         .to_owned()
 }
 
@@ -115,12 +119,13 @@ fn unknown_variable(name: &str) -> String {
     format!("there is no variable `{{{{.{}}}}}`; {hint}", shown(name))
 }
 
-/// Reports what is wrong with the templates in the list under `key`, each at its line.
+/// Validates the templates in the list under `key`, and reports each error on its line.
 pub(super) fn check(section: &Section<'_>, key: &str) {
     for (path, node) in section.items(key) {
         let Value::Scalar { text, .. } = &node.value else { continue };
         let Err(error) = parts(text) else { continue };
-        // The file may indent or escape the text, so the braces are counted.
+        // YAML indentation and escapes shift byte offsets, so the error is located by counting
+        // `{{`.
         let number = text[..error.at].matches("{{").count();
         let written = section.report.slice(&node.span);
         let at = written.match_indices("{{").nth(number).map_or(0, |(at, _)| at);
@@ -143,9 +148,8 @@ mod tests {
         render(template, value).map_err(|error| format!("{}: {}", error.at, error.message))
     }
 
-    /// Without it commands that the first Navarch ran would do something else here, or a machine's id could be a command.
     #[test]
-    fn commands_are_rendered_as_the_first_navarch_did() {
+    fn setup_commands_render_like_go_templates_with_shell_quoting() {
         for (template, command) in [
             ("echo hello", "echo hello"),
             ("curl {{.ControlPlane}}/health", "curl http://localhost:50051/health"),
@@ -159,9 +163,8 @@ mod tests {
         }
     }
 
-    /// Without it a typing slip would be found on a machine that is paid for.
     #[test]
-    fn what_is_unknown_is_refused() {
+    fn unknown_template_variables_and_actions_are_rejected() {
         for (template, message) in [
             ("a {{.NodeId}}", "2: there is no variable `{{.NodeId}}`; did you mean `{{.NodeID}}`?"),
             ("{{.Cluster}}", "0: there is no variable `{{.Cluster}}`; known here: ControlPlane,"),
@@ -169,7 +172,7 @@ mod tests {
             ("é {{.Pool", "3: between `{{`"),
             ("{{.Pool | printf}}", "0: between `{{`"),
             ("{{", "0: between `{{`"),
-            ("{{\"", "0: a quoted text has no end"),
+            ("{{\"", "0: unterminated string"),
         ] {
             let refused = rendered(template).unwrap_err();
             assert!(refused.starts_with(message), "{template}: {refused}");

@@ -2,7 +2,7 @@ use navarch_proto::fleet::{FleetSpec, NotifierSpec, PoolSpec};
 
 use super::section::Section;
 
-/// Checks `spares` and `spares_from` of all pools.
+/// Validates `spares` and `spares_from` in all pools.
 pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
     for pool in fleet.pools.iter().filter(|pool| pool.spares > 0 || !pool.spares_from.is_empty()) {
         let Some(section) =
@@ -23,7 +23,8 @@ pub(super) fn check(file: &Section<'_>, fleet: &FleetSpec) {
     }
 }
 
-/// Pools that share spares exchange machines, so a machine of one pool must be able to run the jobs of the other.
+/// Pools that share spares exchange machines, so a machine of one pool must be able to run the jobs
+/// of the other.
 fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     let name = &pool.spares_from;
     let lender =
@@ -53,7 +54,8 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     ];
     match same.iter().find(|(_, is_same)| !is_same) {
         Some((key, _)) => Err(format!(
-            "pool {name} has another `{key}`, so its machines cannot stand in; make the two equal, or set `spares` here"
+            "pool {name} has a different `{key}`, so its machines cannot serve as spares; make \
+             the two equal, or set `spares` here"
         )),
         None => Ok(()),
     }
@@ -65,9 +67,8 @@ fn notifier<'a>(fleet: &'a FleetSpec, pool: &'a PoolSpec) -> Option<&'a Notifier
 
 #[cfg(test)]
 mod tests {
-    /// Without it an operator would count on spares that can never step in.
     #[test]
-    fn spares_that_cannot_step_in_are_refused() {
+    fn unusable_spare_settings_are_rejected() {
         let read = |keys: &str| {
             let pool = "provider: c, max_nodes: 4, instance_type";
             let text = format!(
@@ -79,7 +80,7 @@ mod tests {
         for (keys, expected) in [
             ("h100-8x, min_nodes: 3, spares: 2", "raise it to 5"),
             ("h100-8x, spares: 1, spares_from: b", "`b` is not another pool"),
-            ("a100-8x, spares_from: a", "another `instance_type`"),
+            ("a100-8x, spares_from: a", "a different `instance_type`"),
         ] {
             assert!(read(keys).unwrap_err().contains(expected), "{keys}");
         }

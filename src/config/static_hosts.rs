@@ -1,4 +1,4 @@
-//! The machines of a provider of type `static`.
+//! The `hosts` list of a provider of type `static`.
 
 use std::collections::BTreeSet;
 
@@ -20,17 +20,17 @@ pub(super) const KEYS: [&str; 10] = [
 ];
 
 const SSH_PORT: u32 = 22;
-/// US dollars an hour.
+/// Allowed prices, in US dollars per hour.
 const PRICES: std::ops::RangeInclusive<f64> = 0.0..=100_000.0;
 
-/// Reads the list `hosts`, in which each machine may be once.
+/// Reads the `hosts` list and reports duplicate hosts.
 pub(super) fn read(provider: &Section<'_>, max_gpus: u32) -> Vec<StaticHost> {
     let mut known = BTreeSet::new();
     let mut hosts = Vec::new();
     for section in provider.sections("hosts", &KEYS) {
         let Some(host) = read_one(&section, max_gpus) else { continue };
         if !known.insert((host.address.clone(), host.ssh_port)) {
-            section.problem("address", format!("`{}` is in the list twice", place(&host)));
+            section.problem("address", format!("`{}` is in the list twice", ssh_address(&host)));
         }
         hosts.push(host);
     }
@@ -44,7 +44,7 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
     let is_host = Address::parse(&format!("{bracketed}:{ssh_port}"))
         .is_ok_and(|parsed| parsed.is_reachable() && !address.starts_with('-'));
     if !is_host {
-        section.problem("address", format!("`{address}` is no name or IP address of a machine"));
+        section.problem("address", format!("`{address}` is not a host name or IP address"));
     }
     let instance_type = section.required_text("instance_type", "h100-8x").unwrap_or_default();
     let host = StaticHost {
@@ -72,12 +72,12 @@ fn read_one(section: &Section<'_>, max_gpus: u32) -> Option<StaticHost> {
     Some(host)
 }
 
-fn place(host: &StaticHost) -> String {
+fn ssh_address(host: &StaticHost) -> String {
     format!("{}:{}", host.address, host.ssh_port)
 }
 
-/// What a change of the configuration is told by: a key and a value for each host.
-pub(super) fn told(hosts: &[StaticHost]) -> Vec<(String, String)> {
+/// Returns one key and value per host, for use in a diff.
+pub(super) fn diff_entries(hosts: &[StaticHost]) -> Vec<(String, String)> {
     let one = |host: &StaticHost| {
         let mut value = host.instance_type.clone();
         let gpus = if host.gpu_count == 0 { String::new() } else { host.gpu_count.to_string() };
@@ -96,7 +96,7 @@ pub(super) fn told(hosts: &[StaticHost]) -> Vec<(String, String)> {
                 value.push_str(&format!(", {name} {text}"));
             }
         }
-        (format!("hosts.{}", place(host)), value)
+        (format!("hosts.{}", ssh_address(host)), value)
     };
     hosts.iter().map(one).collect()
 }
@@ -109,9 +109,8 @@ mod tests {
         format!("providers: {{rack: {{type: static, hosts: [{hosts}]}}}}")
     }
 
-    /// Without it a machine of one's own would be asked at another port, or used while somebody mends it.
     #[test]
-    fn every_key_of_a_host_arrives() {
+    fn all_static_host_keys_are_parsed() {
         let text = rack(
             "{address: 10.0.0.7, instance_type: h100-8x}, {address: 'fd00::7', ssh_port: 2222, instance_type: h100-8x, zone: a, \
              gpu_count: 8, price_per_hour: 12.5, bmc_url: 'https://10.1.0.7', bmc_user: navarch, bmc_password_env: BMC, out_of_service: true}",
@@ -124,14 +123,13 @@ mod tests {
         assert_eq!((full.bmc_user.as_str(), full.bmc_password_env.as_str()), ("navarch", "BMC"));
     }
 
-    /// Without it a mistake would be found at the first order, or two machines be one.
     #[test]
-    fn mistakes_are_told() {
-        for (hosts, said) in [
+    fn invalid_static_hosts_are_rejected() {
+        for (hosts, expected) in [
             ("{instance_type: h100-8x}", "address"),
             ("{address: a}", "instance_type"),
-            ("{address: 'root@a', instance_type: t}", "no name or IP address"),
-            ("{address: '-oProxyCommand=x', instance_type: t}", "no name or IP address"),
+            ("{address: 'root@a', instance_type: t}", "not a host name or IP address"),
+            ("{address: '-oProxyCommand=x', instance_type: t}", "not a host name or IP address"),
             ("{address: a, instance_type: t}, {address: a, instance_type: t}", "twice"),
             ("{address: a, instance_type: t, bmc_user: u}", "bmc_url"),
             (
@@ -141,15 +139,14 @@ mod tests {
             ("{address: a, instance_type: t, bcm_url: 'https://b'}", "did you mean `bmc_url`"),
         ] {
             let text = refusal(&rack(hosts));
-            assert!(text.contains(said), "{said}: {text}");
+            assert!(text.contains(expected), "{expected}: {text}");
         }
         assert!(refusal("providers: {rack: {type: static}}").contains("hosts"));
         assert!(refusal("providers: {trial: {type: docker}}").contains("image"));
     }
 
-    /// Without it `navarch apply` would not say that a machine is taken out of service.
     #[test]
-    fn a_changed_host_is_told_of() {
+    fn diff_reports_changed_static_host() {
         let fleet = |more: &str| {
             let text = rack(&format!("{{address: a, instance_type: t{more}}}"));
             parse(&text, "f.yaml").unwrap().fleet

@@ -1,4 +1,4 @@
-//! What a [`Section`] reads under its keys, other than maps of keys.
+//! Typed getters for the scalar, list and string-map values of a [`Section`].
 
 use std::ops::{Range, RangeInclusive};
 
@@ -9,7 +9,7 @@ use super::{
     section::{Section, describe, shown},
 };
 
-/// Bytes of a single text, setup commands apart.
+/// Maximum length of a single-line string, in bytes. Setup commands have a separate limit.
 const MAX_TEXT: usize = 4_096;
 /// Whether a duration may be zero.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -19,14 +19,14 @@ pub enum Zero {
 }
 
 impl<'a> Section<'a> {
-    /// One line of text. Numbers and booleans count as the text they are written as.
+    /// Reads a single-line string. Numbers and booleans are returned as written.
     pub fn text(&self, key: &str) -> Option<String> {
         let entry = self.entry(key)?;
         let text = self.text_of(&self.key(key), &entry.node)?;
         Some(text.to_owned())
     }
 
-    /// A text that may not be left out or empty.
+    /// Reads a string that must be present and non-empty.
     pub fn required_text(&self, key: &str, example: &str) -> Option<String> {
         match self.has(key) {
             true => {
@@ -44,7 +44,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// A text out of a fixed list.
+    /// Reads a string that must be one of `choices`.
     pub fn choice(&self, key: &str, choices: &[&str]) -> Option<String> {
         let text = self.text(key)?;
         if choices.contains(&text.as_str()) {
@@ -70,20 +70,20 @@ impl<'a> Section<'a> {
             return None;
         }
         if text.chars().any(char::is_control) {
-            let message = "holds a control character or a line break; write it on one line";
+            let message = "contains a control character or a line break; write it on one line";
             self.report.problem(path, node.span.clone(), message);
             return None;
         }
         Some(text)
     }
 
-    /// A whole number within a range.
+    /// Reads an unsigned integer within `range`.
     pub fn whole(&self, key: &str, range: RangeInclusive<u32>) -> Option<u32> {
         self.integer(key, i64::from(*range.start())..=i64::from(*range.end()))
             .and_then(|number| u32::try_from(number).ok())
     }
 
-    /// A whole number within a range that may reach below zero.
+    /// Reads a signed integer within `range`.
     pub(crate) fn integer(&self, key: &str, range: RangeInclusive<i64>) -> Option<i64> {
         let entry = self.entry(key)?;
         let number = match entry.node.value {
@@ -111,7 +111,7 @@ impl<'a> Section<'a> {
         within
     }
 
-    /// A number within a range.
+    /// Reads a floating-point number within `range`.
     pub fn number(&self, key: &str, range: RangeInclusive<f64>) -> Option<f64> {
         let entry = self.entry(key)?;
         let number = match entry.node.value {
@@ -132,7 +132,7 @@ impl<'a> Section<'a> {
         None
     }
 
-    /// `true` or `false`.
+    /// Reads a boolean.
     pub fn flag(&self, key: &str) -> Option<bool> {
         let entry = self.entry(key)?;
         if let Value::Scalar { kind: Kind::Flag(flag), .. } = entry.node.value {
@@ -142,7 +142,7 @@ impl<'a> Section<'a> {
         None
     }
 
-    /// A Go-style duration in milliseconds; zero only where it means something.
+    /// Reads a Go-style duration as milliseconds. `zero` selects whether a zero duration is valid.
     pub fn duration_ms(&self, key: &str, zero: Zero) -> Option<u64> {
         let entry = self.entry(key)?;
         let Value::Scalar { text, .. } = &entry.node.value else {
@@ -151,7 +151,7 @@ impl<'a> Section<'a> {
         };
         match parse_duration(text) {
             Ok(duration) if duration.is_zero() && zero == Zero::Refused => {
-                self.problem(key, "zero makes no sense here; leave the key out for the default");
+                self.problem(key, "must be greater than zero; omit the key to use the default");
                 None
             }
             Ok(duration) => u64::try_from(duration.as_millis()).ok(),
@@ -162,7 +162,7 @@ impl<'a> Section<'a> {
         }
     }
 
-    /// The single-line texts in the list under a key.
+    /// Reads a list of single-line strings.
     pub fn texts(&self, key: &str) -> Option<Vec<String>> {
         self.entry(key)?;
         let items = self.items(key);
@@ -170,14 +170,14 @@ impl<'a> Section<'a> {
         Some(texts.map(str::to_owned).collect())
     }
 
-    /// A text that may have several lines, and where it stands.
+    /// Reads a possibly multi-line string, and returns it with its byte range in the file.
     pub fn long_text(&self, key: &str, limit: usize) -> Option<(String, Range<usize>)> {
         let entry = self.entry(key)?;
         let text = self.long_text_of(&self.key(key), &entry.node, limit)?;
         Some((text.to_owned(), entry.node.span.clone()))
     }
 
-    /// The texts in the list under a key; each may have several lines.
+    /// Reads a list of possibly multi-line strings.
     pub(crate) fn long_texts(&self, key: &str, limit: usize) -> Vec<String> {
         let items = self.items(key);
         let text = |(path, node): &(String, &'a Node)| self.long_text_of(path, node, limit);
@@ -200,7 +200,7 @@ impl<'a> Section<'a> {
         Some(text)
     }
 
-    /// The texts in the map under a key.
+    /// Reads a map with string values. A null value becomes an empty string.
     pub(crate) fn text_map(&self, key: &str) -> Vec<(String, String)> {
         let Some(map) = self.free_section(key) else {
             return Vec::new();

@@ -6,25 +6,23 @@ use super::{
     problem::Report,
 };
 
-/// The type of a provider that is simulated.
+/// The type name of the simulated provider.
 pub const FAKE: &str = "fake";
 
-/// A YAML value that can be changed and written again. Scalars keep the text they were written as, so that
-/// `1.10` stays `1.10`.
+/// An editable YAML value. Scalars keep their original spelling, so that `1.10` stays `1.10` when
+/// it is written back.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Yaml {
-    /// No value.
     Null,
-    /// A scalar as it is written, quoted where it must be.
+    /// A scalar in its serialized form, including any quotes.
     Scalar(String),
-    /// A list.
     List(Vec<Yaml>),
-    /// A map in the order it is written.
+    /// A map that preserves key order.
     Map(Vec<(String, Yaml)>),
 }
 
 impl Yaml {
-    /// Reads a file's text; `name` is for messages.
+    /// Parses YAML text. `name` identifies the file in error messages.
     pub fn read(text: &str, name: &str) -> Result<Self, ConfigError> {
         let report = Report::new(name, text);
         let document = parse_document(&report, text);
@@ -32,17 +30,17 @@ impl Yaml {
         Ok(document.as_ref().map_or(Self::Null, Self::from))
     }
 
-    /// A text.
+    /// Creates a quoted string scalar.
     pub fn text(text: impl AsRef<str>) -> Self {
         Self::Scalar(quoted(text.as_ref()))
     }
 
-    /// A map.
+    /// Creates a map from key-value pairs.
     pub fn map<const N: usize>(entries: [(&str, Self); N]) -> Self {
         Self::Map(entries.map(|(key, value)| (key.to_owned(), value)).into())
     }
 
-    /// The value of a key; `None` where this is no map or has no such key.
+    /// Returns the value of `key`, or `None` if the key is absent or this value is not a map.
     pub fn get(&self, key: &str) -> Option<&Self> {
         match self {
             Self::Map(entries) => {
@@ -52,7 +50,7 @@ impl Yaml {
         }
     }
 
-    /// The map under a key, made where there is none.
+    /// Returns the map under `key`, creating it if necessary.
     pub fn map_mut(&mut self, key: &str) -> &mut Self {
         if !matches!(self.get(key), Some(Self::Map(_))) {
             self.set(key, Self::Map(Vec::new()));
@@ -62,7 +60,7 @@ impl Yaml {
         &mut entries[position].1
     }
 
-    /// Sets a key; what is no map becomes one.
+    /// Sets `key`. If this value is not a map, it is first replaced with an empty map.
     pub fn set(&mut self, key: &str, value: Self) {
         let entries = self.entries_mut();
         match entries.iter_mut().find(|(name, _)| name == key) {
@@ -71,24 +69,27 @@ impl Yaml {
         }
     }
 
-    /// Removes a key.
+    /// Removes `key` if it is present.
     pub fn remove(&mut self, key: &str) {
         self.entries_mut().retain(|(name, _)| name != key);
     }
 
-    /// The entries; what is no map becomes an empty one.
+    /// Returns the map's entries. If this value is not a map, it is first replaced with an empty
+    /// map.
     pub fn entries_mut(&mut self) -> &mut Vec<(String, Self)> {
         if !matches!(self, Self::Map(_)) {
             *self = Self::Map(Vec::new());
         }
         match self {
             Self::Map(entries) => entries,
-            Self::Null | Self::Scalar(_) | Self::List(_) => unreachable!("it was made a map"),
+            Self::Null | Self::Scalar(_) | Self::List(_) => {
+                unreachable!("the value was just converted to a map")
+            }
         }
     }
 
-    /// Puts the fake cloud at `url(name)` in the place of each provider of type `fake`, where there is one of that
-    /// name.
+    /// Rewrites each provider of type `fake` as an `http` provider at `url(name)`. Providers for
+    /// which `url` returns `None` are unchanged.
     pub fn serve_fake_providers(&mut self, url: impl Fn(&str) -> Option<String>) {
         let fake = Self::text(FAKE);
         for (name, provider) in self.map_mut("providers").entries_mut() {
@@ -103,14 +104,14 @@ impl Yaml {
         }
     }
 
-    /// The text of a file.
+    /// Serializes this value as a YAML document.
     pub fn write(&self) -> String {
         let mut text = String::new();
         self.write_block(0, &mut text);
         text
     }
 
-    /// Writes this after a key or a dash: on the same line, or as an indented block below.
+    /// Writes this value after a key or a dash, either on the same line or as an indented block.
     fn write_value(&self, indent: usize, text: &mut String) {
         match self {
             Self::Null => text.push_str(" null\n"),
@@ -137,7 +138,7 @@ impl Yaml {
                 for item in items {
                     let mut inner = String::new();
                     item.write_value(indent, &mut inner);
-                    // A map begins beside its dash.
+                    // A nested block starts on the same line as its dash.
                     let inner = inner.strip_prefix('\n').unwrap_or(&inner).trim_start();
                     let _ = write!(text, "{margin}- {inner}");
                 }
@@ -173,12 +174,12 @@ impl From<&Node> for Yaml {
     }
 }
 
-/// A JSON string is a YAML double-quoted scalar.
+/// Quotes `text` as a JSON string, which is also a valid double-quoted YAML scalar.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// A key is left bare where no reader could take it for anything but text.
+/// Formats a map key, quoting it unless every YAML parser would read it as a plain string.
 fn key_text(key: &str) -> String {
     let plain = key.starts_with(|letter: char| letter.is_ascii_alphabetic())
         && key
@@ -195,9 +196,8 @@ fn key_text(key: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a label could change its value, or a rewritten file could fail to load.
     #[test]
-    fn what_is_read_is_written_alike() {
+    fn yaml_round_trip_preserves_values_and_scalar_spelling() {
         let text = "a: 1.10\nb: \"1.10\"\nc: [x, ~, 08]\nd:\n  - k: |\n      two\n      lines\n    e: {}\n  - []\n'on': yes\n";
         let yaml = Yaml::read(text, "test.yaml").unwrap();
         let written = yaml.write();
@@ -209,9 +209,8 @@ mod tests {
         assert_eq!(Yaml::read(&written, "again.yaml").unwrap(), yaml, "{written}");
     }
 
-    /// Without it a key could be set twice, which the reader refuses.
     #[test]
-    fn keys_are_set_once_and_maps_made_on_the_way() {
+    fn yaml_set_replaces_existing_key_and_map_mut_creates_maps() {
         let mut yaml = Yaml::Null;
         yaml.map_mut("server").set("address", Yaml::text(":1"));
         yaml.map_mut("server").set("address", Yaml::text(":2"));

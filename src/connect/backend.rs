@@ -25,7 +25,7 @@ impl Backend {
         Self { router, stopping }
     }
 
-    /// Hands a request over as it is.
+    /// Passes a request to the gRPC services unchanged.
     pub(super) fn pass<B>(&self, request: Request<B>) -> RouteFuture<Infallible>
     where
         B: HttpBody<Data = Bytes> + Send + 'static,
@@ -34,8 +34,9 @@ impl Backend {
         self.router.clone().call(request)
     }
 
-    /// Hands a request over whose answer may go on for ever, and ends that answer when the replica stops.
-    pub(super) async fn pass_endless<B>(&self, request: Request<B>) -> Response<Body>
+    /// Passes on a request whose response may stream indefinitely, and ends the response when the
+    /// replica stops.
+    pub(super) async fn pass_streaming<B>(&self, request: Request<B>) -> Response<Body>
     where
         B: HttpBody<Data = Bytes> + Send + 'static,
         B::Error: Into<tonic::codegen::StdError>,
@@ -45,7 +46,7 @@ impl Backend {
         response.map(|inner| Body::new(EndingBody { inner, stop: Some(stop) }))
     }
 
-    /// Makes a gRPC call of `frame`; its headers are gRPC's already.
+    /// Sends `frame` as a gRPC call. The headers in `parts` must already be converted to gRPC.
     pub(super) async fn call(
         &self,
         mut parts: Parts,
@@ -53,23 +54,23 @@ impl Backend {
         endless: bool,
     ) -> Response<Body> {
         parts.version = Version::HTTP_2;
-        // A query is Connect's own; a path alone is always a URI.
+        // Only Connect uses a query string, so it is dropped. A bare path is always a valid URI.
         if parts.uri.query().is_some() {
             parts.uri = Uri::try_from(parts.uri.path()).unwrap_or_default();
         }
         let request = Request::from_parts(parts, Body::from(frame));
         if endless {
-            return self.pass_endless(request).await;
+            return self.pass_streaming(request).await;
         }
         let Ok(response) = self.pass(request).await;
         response
     }
 }
 
-/// The body of a gRPC answer that ends when its source does or the replica stops, whichever is first.
+/// A gRPC response body that ends when the inner body ends or the replica stops.
 struct EndingBody {
     inner: Body,
-    /// None once it has ended.
+    /// The shutdown signal, or `None` once it has fired.
     stop: Option<BoxFuture<'static, ()>>,
 }
 
@@ -88,11 +89,10 @@ impl HttpBody for EndingBody {
             return Pin::new(&mut self.inner).poll_frame(context);
         }
         self.stop = None;
-        let status = Status::unavailable(
-            "this replica is stopping; go on at another replica from where this stream ended",
-        );
+        let status =
+            Status::unavailable("this replica is stopping; resume the stream on another replica");
         let mut trailers = HeaderMap::new();
-        // A code and plain text always become headers.
+        // A status code and a plain message always convert to valid headers.
         let _ = status.add_header(&mut trailers);
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))
     }
@@ -102,7 +102,7 @@ impl HttpBody for EndingBody {
     }
 
     fn size_hint(&self) -> SizeHint {
-        // What has been told of the inner body is no promise any more.
+        // The inner body's size hint does not apply, because shutdown can cut the body short.
         SizeHint::new()
     }
 }

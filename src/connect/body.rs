@@ -18,11 +18,11 @@ use tonic::Status;
 
 use super::frame::HEADER_BYTES;
 
-/// How long the rest of a refused body is read and thrown away. A client that is still sending when its
-/// connection closes would not see the answer.
+/// How long the rest of a rejected body is read and discarded. A client that is still sending when
+/// the connection closes would miss the response.
 const DISCARD: Duration = Duration::from_secs(5);
 
-/// Bytes of unfinished requests, counted over all connections.
+/// A limit on the memory used by unfinished requests across all connections.
 #[derive(Clone, Debug)]
 pub(super) struct Budget {
     used: Arc<AtomicUsize>,
@@ -34,19 +34,19 @@ impl Budget {
         Self { used: Arc::default(), limit }
     }
 
-    fn hold(&self) -> Held {
-        Held { budget: self.clone(), bytes: 0 }
+    fn hold(&self) -> MemoryReservation {
+        MemoryReservation { budget: self.clone(), bytes: 0 }
     }
 }
 
-/// A request's share of a [`Budget`]; dropping it gives the share back.
+/// The bytes of a [`Budget`] that one request has reserved. They are released on drop.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct MemoryReservation {
     budget: Budget,
     bytes: usize,
 }
 
-impl Held {
+impl MemoryReservation {
     fn add(&mut self, bytes: usize) -> Result<(), Status> {
         self.bytes += bytes;
         let used = self.budget.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
@@ -61,47 +61,47 @@ impl Held {
     }
 }
 
-impl Drop for Held {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.budget.used.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-/// What a body is held to.
+/// The limits that apply to a request body.
 #[derive(Clone, Debug)]
 pub(super) struct Guard {
     pub(super) clock: Clock,
     pub(super) budget: Budget,
-    /// Longest message in bytes.
+    /// The maximum message size in bytes.
     pub(super) limit: usize,
-    /// Longest silence.
+    /// The maximum time to wait for the next part of the body.
     pub(super) idle: Duration,
 }
 
-/// How the message lies in its body.
+/// How the message is framed in the request body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
     /// The body is the message.
     Bare,
-    /// Flags and length come first.
+    /// The message is prefixed with flags and a length.
     Framed,
-    /// Framed, and perhaps in base64.
+    /// The message is framed and may be base64-encoded.
     Text,
 }
 
-/// A request's body that is neither too long nor too slow, and counts against the [`Budget`].
+/// A request body that enforces size and idle limits and counts against the [`Budget`].
 pub(super) struct GuardedBody<B> {
     inner: B,
     guard: Guard,
     framing: Framing,
-    held: Held,
-    /// Runs only while the body is awaited.
-    silence: Option<BoxFuture<'static, ()>>,
+    reservation: MemoryReservation,
+    /// The idle timer, which runs only while waiting for body data.
+    idle_timer: Option<BoxFuture<'static, ()>>,
 }
 
 impl<B> GuardedBody<B> {
     pub(super) fn new(inner: B, framing: Framing, guard: Guard) -> Self {
-        Self { inner, framing, held: guard.budget.hold(), guard, silence: None }
+        Self { inner, framing, reservation: guard.budget.hold(), guard, idle_timer: None }
     }
 
     fn too_long(&self) -> Status {
@@ -111,18 +111,20 @@ impl<B> GuardedBody<B> {
         ))
     }
 
-    fn most_bytes(&self) -> usize {
+    fn max_bytes(&self) -> usize {
         match self.framing {
             Framing::Bare => self.guard.limit,
             Framing::Framed => self.guard.limit.saturating_add(HEADER_BYTES),
-            // Base64 makes four bytes of three; the decoder behind knows the exact limit.
+            // Base64 expands the message by a third. The downstream decoder enforces the exact
+            // limit.
             Framing::Text => self.guard.limit.saturating_mul(2),
         }
     }
 
-    /// Refuses a message by its declared length, before the rest of it comes.
+    /// Accounts for a chunk of the body. An oversized message is rejected by its declared length,
+    /// before the rest arrives.
     fn admit(&mut self, data: &Bytes) -> Result<(), Status> {
-        let first = self.held.bytes == 0;
+        let first = self.reservation.bytes == 0;
         if first && self.framing == Framing::Framed {
             let length = data.get(1..HEADER_BYTES).and_then(|length| length.try_into().ok());
             let length = length.map_or(0, u32::from_be_bytes);
@@ -130,8 +132,8 @@ impl<B> GuardedBody<B> {
                 return Err(self.too_long());
             }
         }
-        self.held.add(data.len())?;
-        if self.held.bytes > self.most_bytes() {
+        self.reservation.add(data.len())?;
+        if self.reservation.bytes > self.max_bytes() {
             return Err(self.too_long());
         }
         Ok(())
@@ -153,15 +155,15 @@ where
         let this = &mut *self;
         let Poll::Ready(frame) = Pin::new(&mut this.inner).poll_frame(context) else {
             let Guard { clock, idle, .. } = &this.guard;
-            let silence =
-                this.silence.get_or_insert_with(|| clock.sleep_until(clock.now() + *idle));
-            ready!(silence.poll_unpin(context));
+            let idle_timer =
+                this.idle_timer.get_or_insert_with(|| clock.sleep_until(clock.now() + *idle));
+            ready!(idle_timer.poll_unpin(context));
             return Poll::Ready(Some(Err(Status::deadline_exceeded(format!(
-                "nothing more of the request came for {} s; send it faster",
+                "no request data was received for {} s; send the body without long pauses",
                 idle.as_secs()
             )))));
         };
-        this.silence = None;
+        this.idle_timer = None;
         Poll::Ready(frame.map(|frame| {
             let frame = frame.map_err(|error| broken(error.into()))?;
             if let Some(data) = frame.data_ref() {
@@ -180,13 +182,14 @@ where
     }
 }
 
-/// What a client hears whose body breaks the rules of HTTP, or ends before its time. It is nobody's fault but the
-/// client's; what HTTP/2 has words for keeps its own code.
+/// Converts the error of a malformed or truncated body to `invalid_argument`, because the client is
+/// at fault. HTTP/2 errors that map to a gRPC code keep that code.
 fn broken(error: tonic::codegen::StdError) -> Status {
     let status = Status::from_error(error);
     match status.code() {
         tonic::Code::Unknown => Status::invalid_argument(format!(
-            "the request's body cannot be read: {}; send it whole, with the length or the chunks that it announces",
+            "the request's body cannot be read: {}; send the complete body, matching its \
+             declared length or chunk sizes",
             status.message()
         )),
         _ => status,
@@ -194,23 +197,22 @@ fn broken(error: tonic::codegen::StdError) -> Status {
 }
 
 impl GuardedBody<Body> {
-    /// Reads the whole body to the end of `out`. Keep what it answers for as long as the bytes.
-    ///
-    /// `expects_continue` says that the client sends its body only once it is read, so that a body which is
-    /// too long need not be sent at all.
+    /// Appends the whole body to `out`. Keep the returned reservation for as long as the bytes are
+    /// in use. If `expects_continue` is set, the client waits before sending, so an oversized body
+    /// is rejected without being read.
     pub(super) async fn collect(
         mut self,
         out: &mut BytesMut,
         expects_continue: bool,
-    ) -> Result<Held, Status> {
-        let told = usize::try_from(self.size_hint().lower()).unwrap_or(usize::MAX);
-        if told > self.most_bytes() {
+    ) -> Result<MemoryReservation, Status> {
+        let declared = usize::try_from(self.size_hint().lower()).unwrap_or(usize::MAX);
+        if declared > self.max_bytes() {
             if !expects_continue {
                 self.discard().await;
             }
             return Err(self.too_long());
         }
-        out.reserve(told);
+        out.reserve(declared);
         while let Some(frame) = self.frame().await {
             match frame {
                 Ok(frame) => {
@@ -227,12 +229,12 @@ impl GuardedBody<Body> {
                 }
             }
         }
-        Ok(self.held)
+        Ok(self.reservation)
     }
 
-    /// Reads on without keeping anything, for as long as a body of twice the limit deserves.
+    /// Reads and discards the rest of the body, up to a size limit and a time limit.
     async fn discard(&mut self) {
-        let mut left = self.most_bytes();
+        let mut left = self.max_bytes();
         let inner = &mut self.inner;
         let reading = async {
             while let Some(Ok(frame)) = inner.frame().await {
@@ -242,7 +244,7 @@ impl GuardedBody<Body> {
                 }
             }
         };
-        // Whether it ended or not, the answer is the same.
+        // The response is the same whether or not the body was read to its end.
         let _ = self.guard.clock.timeout(DISCARD, reading).await;
     }
 }

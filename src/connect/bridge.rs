@@ -15,7 +15,7 @@ use tonic_web::GrpcWebLayer;
 use tower::{Layer as _, Service as _, service_fn};
 
 use super::{
-    Gate, Limits, MethodTable,
+    CallAuthorizer, Limits, MethodTable,
     backend::Backend,
     body::{Budget, Framing},
     core::Core,
@@ -29,30 +29,30 @@ use super::{
     unary::Source,
 };
 
-/// What a [`Bridge`] is made of.
+/// The dependencies of a [`Bridge`].
 pub struct BridgeParts {
     /// The methods that Connect clients can call.
     pub methods: MethodTable,
-    /// The gRPC services. Set their `max_decoding_message_size` to [`Limits::request_bytes`]: tonic's own
-    /// limit is 4 MiB.
+    /// The gRPC services. Set their `max_decoding_message_size` to [`Limits::request_bytes`],
+    /// because tonic's default limit is 4 MiB.
     pub routes: Routes,
-    /// Whatever else the port serves: `/healthz`, `/readyz`, `/metrics`. The gate does not ask about it. Its
-    /// fallback is replaced.
+    /// The plain HTTP routes, such as `/healthz`, `/readyz` and `/metrics`. They bypass `gate`, and
+    /// the router's fallback is replaced.
     pub plain: Router,
-    /// Who may call.
-    pub gate: Arc<dyn Gate>,
-    /// How much may be called for.
+    /// Authorizes each call.
+    pub gate: Arc<dyn CallAuthorizer>,
+    /// Size, time and memory limits for calls.
     pub limits: Limits,
-    /// For deadlines and silences.
+    /// The clock for deadlines and idle timeouts.
     pub clock: Clock,
-    /// For long conversions.
+    /// Starts threads for slow message conversions.
     pub spawner: Arc<dyn Spawner>,
-    /// Once it is cancelled, every stream ends with `unavailable`, and the listener stops.
+    /// Canceling this token ends every stream with `unavailable` and stops the listener.
     pub stopping: CancellationToken,
 }
 
-/// One service for every client: Connect, gRPC and gRPC-Web, told apart by path and content type, in front of
-/// the same handlers. Cheap to clone.
+/// Serves Connect, gRPC and gRPC-Web with the same handlers, selecting the protocol by path and
+/// content type. Cheap to clone.
 #[derive(Clone)]
 pub struct Bridge(Arc<Core>);
 
@@ -67,7 +67,7 @@ impl fmt::Debug for Bridge {
 }
 
 impl Bridge {
-    /// Puts the parts together.
+    /// Creates a bridge from `parts`.
     pub fn new(parts: BridgeParts) -> Self {
         let router = parts.routes.prepare().into_axum_router();
         Self(Arc::new(Core {
@@ -83,12 +83,12 @@ impl Bridge {
         }))
     }
 
-    /// The token that ends streams and the listener.
+    /// Returns the cancellation token that ends streams and stops the listener.
     pub fn stopping(&self) -> &CancellationToken {
         &self.0.stopping
     }
 
-    /// Serves one request of any kind.
+    /// Serves one request of any protocol.
     pub fn call<B>(&self, request: Request<B>) -> Answer
     where
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
@@ -104,7 +104,7 @@ impl Bridge {
         }
     }
 
-    /// The hot path: straight to the services.
+    /// Passes a gRPC call directly to the services. This is the hot path.
     fn grpc<B>(&self, mut parts: Parts, body: B) -> Answer
     where
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
@@ -115,7 +115,7 @@ impl Bridge {
             return wrong_method("POST");
         }
         if parts.version != Version::HTTP_2 {
-            let text = "gRPC needs HTTP/2; over HTTP/1.1 call by Connect or gRPC-Web";
+            let text = "gRPC needs HTTP/2; use Connect or gRPC-Web over HTTP/1.1";
             return negotiation_failure(StatusCode::HTTP_VERSION_NOT_SUPPORTED, text).into();
         }
         if let Err(status) = core.gate.admit(&mut parts) {
@@ -131,7 +131,7 @@ impl Bridge {
                 let body = core.guarded(body, Framing::Framed);
                 self.endless(Request::from_parts(parts, body))
             }
-            // Such a request may be silent for as long as it likes.
+            // Client streams may be idle indefinitely, so their bodies get no idle timeout.
             Some(Shape::ClientStreaming) | None => self.endless(Request::from_parts(parts, body)),
         }
     }
@@ -142,7 +142,7 @@ impl Bridge {
         B::Error: Into<tonic::codegen::StdError>,
     {
         let backend = self.0.backend.clone();
-        async move { backend.pass_endless(request).await }.boxed().into()
+        async move { backend.pass_streaming(request).await }.boxed().into()
     }
 
     fn grpc_web<B>(&self, mut parts: Parts, body: B, content_type: &'static str) -> Answer
@@ -167,7 +167,7 @@ impl Bridge {
         async move {
             let inner = service_fn(move |request: Request<tonic::body::Body>| {
                 let backend = backend.clone();
-                async move { Ok::<_, Infallible>(backend.pass_endless(request).await) }
+                async move { Ok::<_, Infallible>(backend.pass_streaming(request).await) }
             });
             let mut service = GrpcWebLayer::new().layer(inner);
             let Ok(response) = service.call(Request::from_parts(parts, body)).await;

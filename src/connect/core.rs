@@ -6,26 +6,27 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 use super::{
-    Gate, Limits, MethodTable,
+    CallAuthorizer, Limits, MethodTable,
     backend::Backend,
     body::{Budget, Framing, Guard, GuardedBody},
     error::Failure,
     offload::Offload,
 };
 
-/// How long after the caller's deadline the bridge answers in place of the handler.
+/// How long after the caller's deadline the bridge waits for the handler before it returns
+/// `deadline_exceeded` itself.
 pub(super) const GRACE: Duration = Duration::from_millis(100);
 
-pub(super) fn too_late() -> Status {
-    Status::deadline_exceeded("the caller's time limit passed before the call was done")
+pub(super) fn deadline_exceeded_error() -> Status {
+    Status::deadline_exceeded("the caller's deadline passed before the call completed")
 }
 
-/// What every kind of call works with: the services behind, the limits, the clock for deadlines.
+/// The services, limits and clock that all protocols share.
 pub(super) struct Core {
     pub(super) methods: MethodTable,
     pub(super) backend: Backend,
     pub(super) plain: Router,
-    pub(super) gate: Arc<dyn Gate>,
+    pub(super) gate: Arc<dyn CallAuthorizer>,
     pub(super) limits: Limits,
     pub(super) clock: Clock,
     pub(super) budget: Budget,
@@ -44,18 +45,19 @@ impl Core {
         GuardedBody::new(body, framing, guard)
     }
 
-    /// The time until `deadline`, or the failure that it has passed.
+    /// Returns the time left until `deadline`, or an error if it has passed.
     pub(super) fn time_left(&self, deadline: Option<Instant>) -> Result<Option<Duration>, Status> {
         let Some(deadline) = deadline else {
             return Ok(None);
         };
         match deadline.since(self.clock.now()) {
-            Duration::ZERO => Err(too_late()),
+            Duration::ZERO => Err(deadline_exceeded_error()),
             left => Ok(Some(left)),
         }
     }
 
-    /// Runs `call` until shortly after `deadline`: the handler, which knows more of the reason, may answer first.
+    /// Runs `call` until shortly after `deadline`, which lets the handler return a more specific
+    /// error first.
     pub(super) async fn within<T>(
         &self,
         deadline: Option<Instant>,
@@ -65,6 +67,6 @@ impl Core {
             return call.await;
         };
         let answered = self.clock.timeout_at(deadline + GRACE, call).await;
-        answered.unwrap_or_else(|_| Err(too_late().into()))
+        answered.unwrap_or_else(|_| Err(deadline_exceeded_error().into()))
     }
 }

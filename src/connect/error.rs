@@ -5,11 +5,11 @@ use prost::Message as _;
 use serde::Serialize;
 use tonic::{Code, Status};
 
-/// The name of `code` in Connect's errors.
+/// Returns the Connect error code name for `code`.
 pub fn code_name(code: Code) -> &'static str {
     match code {
         Code::Cancelled => "canceled",
-        // Success is no error; a status that carries it here was not meant to.
+        // `Ok` is not a valid error code, so it is reported as unknown.
         Code::Ok | Code::Unknown => "unknown",
         Code::InvalidArgument => "invalid_argument",
         Code::DeadlineExceeded => "deadline_exceeded",
@@ -28,7 +28,8 @@ pub fn code_name(code: Code) -> &'static str {
     }
 }
 
-/// The HTTP status of a unary call that ends with `code`, from the table of the Connect specification.
+/// Returns the HTTP status for a unary call that fails with `code`, as defined by the Connect
+/// specification.
 pub(super) fn http_status(code: Code) -> StatusCode {
     let number = match code {
         Code::Cancelled => 499,
@@ -46,7 +47,7 @@ pub(super) fn http_status(code: Code) -> StatusCode {
     StatusCode::from_u16(number).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// A call that failed: its status, and the headers that go with the answer.
+/// The status and response headers of a failed call.
 #[derive(Debug)]
 pub(super) struct Failure {
     pub(super) status: Status,
@@ -61,7 +62,7 @@ impl From<Status> for Failure {
 }
 
 impl Failure {
-    /// The answer of a unary call.
+    /// Converts the failure to a unary Connect error response.
     pub(super) fn into_response(self) -> Response<Body> {
         let mut response = Response::new(Body::from(error_json(&self.status)));
         *response.status_mut() = http_status(self.status.code());
@@ -72,7 +73,7 @@ impl Failure {
     }
 }
 
-/// The answer to an HTTP request that is no call, in the form of a call's.
+/// Builds a Connect-style error response for a plain HTTP request.
 pub fn refusal(status: Status) -> Response<Body> {
     Failure::from(status).into_response()
 }
@@ -93,7 +94,7 @@ struct Detail {
     value: String,
 }
 
-/// The part of `google.rpc.Status` that a gRPC status carries besides its code and message.
+/// The `details` field of `google.rpc.Status`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct RpcStatus {
     #[prost(message, repeated, tag = "3")]
@@ -102,7 +103,8 @@ struct RpcStatus {
 
 impl<'a> ErrorBody<'a> {
     pub(super) fn of(status: &'a Status) -> Self {
-        // Details that are no google.rpc.Status cannot be told to a Connect client.
+        // Details that are not a `google.rpc.Status` have no Connect representation and are
+        // dropped.
         let details = RpcStatus::decode(status.details()).unwrap_or_default();
         let details = details.details.into_iter().map(|any| Detail {
             type_name: any.type_url.rsplit('/').next().unwrap_or_default().to_owned(),
@@ -116,13 +118,13 @@ impl<'a> ErrorBody<'a> {
     }
 }
 
-/// `status` as the JSON of a Connect error.
+/// Encodes `status` as the JSON body of a Connect error.
 pub(super) fn error_json(status: &Status) -> Vec<u8> {
-    // Strings and lists of strings always become JSON.
+    // Serializing strings and lists of strings cannot fail.
     serde_json::to_vec(&ErrorBody::of(status)).unwrap_or_default()
 }
 
-/// An answer that says what is wrong with the request's method, path or content type.
+/// Builds the error response for an unsupported HTTP method, path or content type.
 pub(super) fn negotiation_failure(status: StatusCode, message: &str) -> Response<Body> {
     let mut response = Failure::from(Status::unimplemented(message)).into_response();
     *response.status_mut() = status;
@@ -133,9 +135,8 @@ pub(super) fn negotiation_failure(status: StatusCode, message: &str) -> Response
 mod tests {
     use super::*;
 
-    /// Without it clients could not read the typed details of an error.
     #[test]
-    fn details_are_told_by_type_and_value() {
+    fn error_details_are_encoded_as_type_and_base64_value() {
         let details = RpcStatus {
             details: vec![prost_types::Any {
                 type_url: "type.googleapis.com/google.rpc.RetryInfo".to_owned(),

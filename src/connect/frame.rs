@@ -1,23 +1,24 @@
 use bytes::{Buf as _, Bytes, BytesMut};
 use tonic::Status;
 
-/// Flags and length in front of a message, in gRPC and in Connect's streams: one byte, and four big-endian.
+/// The size of the frame header in gRPC and Connect streams: one flags byte and a four-byte
+/// big-endian length.
 pub(super) const HEADER_BYTES: usize = 5;
 
-/// The message is compressed.
+/// The frame flag for a compressed message.
 pub(super) const COMPRESSED: u8 = 0b01;
 
-/// The message ends a Connect stream.
+/// The frame flag for the last message of a Connect stream.
 pub(super) const END_STREAM: u8 = 0b10;
 
-/// A buffer with room for a header, to which the message is to be appended.
+/// Returns a buffer that starts with an empty frame header. Append the message to it.
 pub(super) fn open(capacity: usize) -> BytesMut {
     let mut frame = BytesMut::with_capacity(HEADER_BYTES.saturating_add(capacity));
     frame.resize(HEADER_BYTES, 0);
     frame
 }
 
-/// Fills the header of a buffer from [`open`].
+/// Fills in the frame header of a buffer created by [`open`].
 pub(super) fn close(mut frame: BytesMut, flags: u8) -> Result<Bytes, Status> {
     let length = u32::try_from(frame.len().saturating_sub(HEADER_BYTES))
         .map_err(|_| Status::resource_exhausted("the message is longer than 4 GiB"))?;
@@ -28,14 +29,14 @@ pub(super) fn close(mut frame: BytesMut, flags: u8) -> Result<Bytes, Status> {
     Ok(frame.freeze())
 }
 
-/// One framed message.
+/// Returns `message` with a frame header prepended.
 pub(super) fn frame(message: &[u8], flags: u8) -> Result<Bytes, Status> {
     let mut frame = open(message.len());
     frame.extend_from_slice(message);
     close(frame, flags)
 }
 
-/// Takes framed messages out of a stream of bytes.
+/// Extracts framed messages from a byte stream.
 #[derive(Debug, Default)]
 pub(super) struct Deframer {
     buffer: BytesMut,
@@ -46,7 +47,7 @@ impl Deframer {
         self.buffer.extend_from_slice(data);
     }
 
-    /// The next message with its flags, once it is complete.
+    /// Returns the next message and its flags, or `None` if the message is still incomplete.
     pub(super) fn next(&mut self, limit: usize) -> Result<Option<(u8, Bytes)>, Status> {
         let Some(&[flags, a, b, c, d]) = self.buffer.first_chunk::<HEADER_BYTES>() else {
             return Ok(None);
@@ -64,7 +65,7 @@ impl Deframer {
         Ok(Some((flags, self.buffer.split_to(length).freeze())))
     }
 
-    /// Whether no started message is left over.
+    /// Returns whether the buffer holds no partial message.
     pub(super) fn is_empty(&self) -> bool {
         self.buffer.is_empty()
     }
@@ -77,9 +78,8 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Without it a message that arrives in pieces, or two in one piece, would be torn.
         #[test]
-        fn messages_survive_any_split(
+        fn deframer_reassembles_messages_from_any_split(
             messages in prop::collection::vec((0_u8..4, prop::collection::vec(any::<u8>(), 0..50)), 0..6),
             pieces in prop::collection::vec(1_usize..20, 1..10),
         ) {
@@ -106,9 +106,8 @@ mod tests {
         }
     }
 
-    /// Without it a wrong length would make the replica wait for, or hold, gigabytes.
     #[test]
-    fn a_long_message_is_refused_by_its_header() {
+    fn oversized_message_is_rejected_by_its_frame_header() {
         let mut deframer = Deframer::default();
         deframer.push(&[0, 0xff, 0xff, 0xff, 0xff]);
         let status = deframer.next(64).unwrap_err();

@@ -1,4 +1,4 @@
-//! Requests whose bytes nobody meant.
+//! Fuzz tests for the parsing of untrusted requests.
 
 use bytes::BytesMut;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -8,7 +8,7 @@ use prost_reflect::{DescriptorPool, MessageDescriptor};
 
 use super::{frame::Deframer, get::GetCall, gzip, head::CallHead, json, media::Media};
 
-/// The requests of all methods that clients call.
+/// Returns the request types of all Navarch methods.
 fn requests() -> Vec<MessageDescriptor> {
     let pool = DescriptorPool::decode(navarch_proto::DESCRIPTORS).unwrap();
     let services = pool.services().filter(|service| service.package_name() == "navarch");
@@ -17,9 +17,8 @@ fn requests() -> Vec<MessageDescriptor> {
         .collect()
 }
 
-/// Without it a body of JSON could end the replica, or become a message that a handler cannot read.
 #[test]
-fn fuzz_json_is_converted_or_refused() {
+fn fuzz_json_converts_to_valid_protobuf_or_is_rejected() {
     const WORDS: [&str; 16] = [
         "\"nodeId\"",
         "\"node_id\"",
@@ -59,9 +58,8 @@ fn fuzz_json_is_converted_or_refused() {
     });
 }
 
-/// Without it a message of protobuf that a handler answers with could not be told as JSON, or would end the replica.
 #[test]
-fn fuzz_messages_are_told_as_json_or_refused() {
+fn fuzz_protobuf_converts_to_json_or_is_rejected() {
     let requests = requests();
     let mut target = Target::message("protobuf-as-json").cases(1_000);
     for text in [
@@ -77,15 +75,14 @@ fn fuzz_messages_are_told_as_json_or_refused() {
     }
     target.check(|message| {
         for request in &requests {
-            let told = json::from_protobuf(message.to_vec().into(), request);
-            let _ = told.map_err(|status| assert_eq!(status.code(), tonic::Code::Internal));
+            let converted = json::from_protobuf(message.to_vec().into(), request);
+            let _ = converted.map_err(|status| assert_eq!(status.code(), tonic::Code::Internal));
         }
     });
 }
 
-/// Without it the query of a URL could end the replica.
 #[test]
-fn fuzz_queries_are_read_or_refused() {
+fn fuzz_query_parsing_never_panics() {
     const WORDS: [&str; 9] = [
         "connect=v1",
         "&",
@@ -106,9 +103,8 @@ fn fuzz_queries_are_read_or_refused() {
     );
 }
 
-/// Without it headers could end the replica.
 #[test]
-fn fuzz_headers_are_read_or_refused() {
+fn fuzz_header_parsing_never_panics() {
     const WORDS: [&str; 9] =
         ["application/", "json", "; charset=", "utf-8", "\"", "gzip", ";q=0.5", "99999999999", ","];
     let names = [
@@ -138,9 +134,8 @@ fn fuzz_headers_are_read_or_refused() {
     });
 }
 
-/// Without it frames, or what is packed in them, could end the replica or fill its memory.
 #[test]
-fn fuzz_frames_and_gzip_are_opened_or_refused() {
+fn fuzz_deframing_and_gzip_never_panic_or_exceed_the_limit() {
     const LIMIT: usize = 4_096;
     let packed = gzip::pack(&[b'x'; 3_000]).unwrap();
     let frame = [&[0, 0, 0, 0, 3][..], b"abc", &[1, 0, 0, 0, 0]].concat();
@@ -149,7 +144,7 @@ fn fuzz_frames_and_gzip_are_opened_or_refused() {
         let _ = gzip::unpack(bytes, LIMIT, &mut out);
         assert!(out.len() <= LIMIT + 1);
         let mut messages = Vec::new();
-        // Whole and in pieces it is the same.
+        // The result must be the same for whole and fragmented input.
         for pieces in [bytes.chunks(bytes.len().max(1)), bytes.chunks(3)] {
             let mut seen = Vec::new();
             let mut deframer = Deframer::default();

@@ -9,23 +9,23 @@ use tonic::Status;
 
 use super::{gzip::Coding, media::Codec};
 
-/// Base64 for URLs, with or without padding.
+/// URL-safe base64, with or without padding.
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(
     &alphabet::URL_SAFE,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// A call whose message is in the query of its URL.
+/// A Connect GET call, whose message is in the URL's query string.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct GetCall {
-    /// None: a codec that we do not have.
+    /// The message's codec, or `None` if it is unsupported.
     pub(super) codec: Option<Codec>,
     pub(super) coding: Coding,
     pub(super) message: Vec<u8>,
 }
 
 impl GetCall {
-    /// Reads the query of a URL, without its question mark.
+    /// Parses a URL query string, given without the leading `?`.
     pub(super) fn parse(query: &str) -> Result<Self, Status> {
         let parameter = |name: &str| {
             query.split('&').find_map(|pair| {
@@ -54,7 +54,7 @@ impl GetCall {
         let message = if parameter("base64").as_deref() == Some(b"1") {
             URL_SAFE.decode(&message).map_err(|error| {
                 Status::invalid_argument(format!(
-                    "the query parameter message is not base64 for URLs: {error}"
+                    "the query parameter message is not URL-safe base64: {error}"
                 ))
             })?
         } else {
@@ -68,7 +68,7 @@ impl GetCall {
     }
 }
 
-/// A part of a query as the bytes that it stands for.
+/// Percent-decodes a query key or value, treating `+` as a space.
 fn decode(text: &str) -> Cow<'_, [u8]> {
     if text.contains('+') {
         let spaced = text.replace('+', " ");
@@ -82,9 +82,8 @@ fn decode(text: &str) -> Cow<'_, [u8]> {
 mod tests {
     use super::*;
 
-    /// Without it a browser's or a cache's form of a call would be misread.
     #[test]
-    fn queries_are_read() {
+    fn connect_get_query_is_parsed() {
         let call =
             |codec, coding, message: &[u8]| GetCall { codec, coding, message: message.to_vec() };
         let json = Some(Codec::Json);
@@ -111,9 +110,8 @@ mod tests {
         }
     }
 
-    /// Without it a caller would not learn which parameter is wrong.
     #[test]
-    fn a_bad_query_is_named() {
+    fn invalid_query_error_names_the_parameter() {
         let cases = [
             ("", "encoding"),
             ("encoding=json", "message"),

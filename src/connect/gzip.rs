@@ -5,35 +5,36 @@ use flate2::{Compression, bufread::MultiGzDecoder, write::GzEncoder};
 use http::{HeaderMap, HeaderName};
 use tonic::Status;
 
-/// Answers below this many bytes stay as they are: gzip gains nothing on them.
-pub(super) const LEAST_BYTES: usize = 1024;
+/// Responses smaller than this many bytes are not compressed, because gzip would gain nothing.
+pub(super) const MIN_COMPRESSED_BYTES: usize = 1024;
 
-/// How a body is compressed.
+/// The compression of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Coding {
-    /// Not at all.
+    /// No compression.
     Identity,
-    /// By gzip.
+    /// Compressed with gzip.
     Gzip,
 }
 
 impl Coding {
-    /// The coding that `name` stands for; an empty name is none.
+    /// Parses a compression name. An empty name means no compression.
     pub(super) fn named(name: &str) -> Result<Self, Status> {
         match name {
             "" | "identity" => Ok(Self::Identity),
             "gzip" => Ok(Self::Gzip),
             other => Err(Status::unimplemented(format!(
-                "compression {other:?} is not supported; supported are gzip and identity"
+                "compression {other:?} is not supported; use gzip or identity"
             ))),
         }
     }
 
-    /// The coding of a request by its header `name`.
+    /// Returns the compression that the request header `name` specifies.
     pub(super) fn of_request(headers: &HeaderMap, name: &HeaderName) -> Result<Self, Status> {
         match headers.get(name) {
             None => Ok(Self::Identity),
-            // A value that is no text is no coding either; its escaped form tells which.
+            // A non-text value is never a valid compression, and its escaped form goes into the
+            // error.
             Some(value) => {
                 value.to_str().map_or_else(|_| Self::named(&format!("{value:?}")), Self::named)
             }
@@ -41,7 +42,7 @@ impl Coding {
     }
 }
 
-/// Whether the client's list of codings (`gzip, br;q=0.5`) has gzip in it.
+/// Returns whether an `accept-encoding` list such as `gzip, br;q=0.5` allows gzip.
 pub(super) fn accepts_gzip(list: &str) -> bool {
     list.split(',').any(|entry| {
         let (coding, quality) = entry.split_once(';').unwrap_or((entry, ""));
@@ -53,7 +54,8 @@ pub(super) fn accepts_gzip(list: &str) -> bool {
     })
 }
 
-/// Unpacks `packed` to the end of `out`, at most `limit` bytes.
+/// Decompresses `packed` and appends the result to `out`. Fails if the result exceeds `limit`
+/// bytes.
 pub(super) fn unpack(packed: &[u8], limit: usize, out: &mut BytesMut) -> Result<(), Status> {
     let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
     let mut writer = out.writer();
@@ -61,13 +63,14 @@ pub(super) fn unpack(packed: &[u8], limit: usize, out: &mut BytesMut) -> Result<
         .map_err(|error| Status::invalid_argument(format!("the body is not gzip: {error}")))?;
     if unpacked >= most {
         return Err(Status::resource_exhausted(format!(
-            "the message is longer than the limit of {limit} bytes once unpacked; send less in one call"
+            "the message is longer than the limit of {limit} bytes after decompression; send \
+             less in one call"
         )));
     }
     Ok(())
 }
 
-/// `plain` by gzip, at the fastest level: the network here is fast too.
+/// Compresses `plain` with gzip. Uses the fastest level, because the network is assumed to be fast.
 pub(super) fn pack(plain: &[u8]) -> io::Result<Bytes> {
     let mut encoder = GzEncoder::new(Vec::with_capacity(plain.len() / 4), Compression::fast());
     encoder.write_all(plain)?;
@@ -78,9 +81,8 @@ pub(super) fn pack(plain: &[u8]) -> io::Result<Bytes> {
 mod tests {
     use super::*;
 
-    /// Without it a few kilobytes could fill the memory of a replica.
     #[test]
-    fn unpacking_stops_at_the_limit() {
+    fn decompression_stops_at_the_size_limit() {
         let packed = pack(&vec![0; 1_000_000]).unwrap();
         assert!(packed.len() < 10_000);
         for (limit, code) in [(1_000_000, None), (999_999, Some(tonic::Code::ResourceExhausted))] {
@@ -91,9 +93,8 @@ mod tests {
         }
     }
 
-    /// Without it a damaged body would be taken for a message.
     #[test]
-    fn damaged_gzip_is_refused() {
+    fn corrupt_gzip_is_rejected() {
         let packed = pack(b"hello").unwrap();
         for bad in [&packed[..packed.len() - 3], b"hello"] {
             let status = unpack(bad, 100, &mut BytesMut::new()).unwrap_err();
@@ -101,9 +102,8 @@ mod tests {
         }
     }
 
-    /// Without it a client that refuses gzip could get it.
     #[test]
-    fn accepted_codings_are_read() {
+    fn accept_encoding_list_is_checked_for_gzip() {
         let cases = [
             ("gzip", true),
             ("br, gzip;q=0.5", true),

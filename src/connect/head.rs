@@ -18,7 +18,7 @@ const STREAM_CODING: HeaderName = HeaderName::from_static("connect-content-encod
 const STREAM_ACCEPTS: HeaderName = HeaderName::from_static("connect-accept-encoding");
 const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
-/// Headers that belong to this hop, to Connect or to gRPC, and so are no metadata of the call.
+/// Hop-by-hop and protocol headers, which are not passed on as call metadata.
 const NO_METADATA: [HeaderName; 18] = [
     ACCEPT,
     ACCEPT_ENCODING,
@@ -41,25 +41,25 @@ const NO_METADATA: [HeaderName; 18] = [
 ];
 
 /// The largest number that fits the eight digits of `grpc-timeout`.
-const MOST_GRPC_UNITS: u128 = 99_999_999;
+const MAX_GRPC_UNITS: u128 = 99_999_999;
 
-/// What the headers of a Connect call say about the call itself.
+/// The call options parsed from the headers of a Connect request.
 #[derive(Debug)]
 pub(super) struct CallHead {
     pub(super) deadline: Option<Instant>,
     pub(super) coding: Coding,
     pub(super) accepts_gzip: bool,
-    /// The client sends its body only once it is told to.
+    /// Whether the client waits for `100 Continue` before sending the body.
     pub(super) expects_continue: bool,
 }
 
 impl CallHead {
-    /// The head of a unary call.
+    /// Parses the headers of a unary call.
     pub(super) fn of_unary(headers: &HeaderMap, clock: &Clock) -> Result<Self, Status> {
         Self::read(headers, &CONTENT_ENCODING, &ACCEPT_ENCODING, clock)
     }
 
-    /// The head of a streaming call, where each message is compressed by itself.
+    /// Parses the headers of a streaming call, whose messages are compressed individually.
     pub(super) fn of_stream(headers: &HeaderMap, clock: &Clock) -> Result<Self, Status> {
         Self::read(headers, &STREAM_CODING, &STREAM_ACCEPTS, clock)
     }
@@ -80,7 +80,7 @@ impl CallHead {
         let coding = Coding::of_request(headers, coding)?;
         let accepts_gzip = match headers.get(accepts) {
             Some(list) => list.to_str().is_ok_and(gzip::accepts_gzip),
-            // The client that says nothing takes what it sends.
+            // Without an accept header, a client is assumed to accept the compression that it sent.
             None => coding == Coding::Gzip,
         };
         Ok(Self {
@@ -92,7 +92,7 @@ impl CallHead {
     }
 }
 
-/// The caller's time limit, from `connect-timeout-ms`.
+/// Returns the caller's timeout from the `connect-timeout-ms` header.
 fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     let Some(value) = headers.get(&TIMEOUT) else {
         return Ok(None);
@@ -108,38 +108,38 @@ fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, Status> {
     }
 }
 
-/// Makes the headers of a Connect call those of the same call in gRPC, with `left` of its time.
-pub(super) fn become_grpc(headers: &mut HeaderMap, left: Option<Duration>) {
+/// Rewrites Connect request headers as gRPC headers, with `left` as the timeout.
+pub(super) fn convert_to_grpc(headers: &mut HeaderMap, left: Option<Duration>) {
     for name in NO_METADATA {
         headers.remove(name);
     }
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert(TE, HeaderValue::from_static("trailers"));
-    // Digits and a letter are always a header value.
+    // Digits followed by a letter are always a valid header value.
     if let Some(value) = left.and_then(|left| HeaderValue::try_from(grpc_timeout(left)).ok()) {
         headers.insert(GRPC_TIMEOUT, value);
     }
 }
 
-/// `left` as gRPC writes it, rounded up.
+/// Formats `left` as a `grpc-timeout` value, rounding up.
 fn grpc_timeout(left: Duration) -> String {
     let milliseconds = left.as_nanos().div_ceil(1_000_000);
-    if milliseconds <= MOST_GRPC_UNITS {
+    if milliseconds <= MAX_GRPC_UNITS {
         format!("{milliseconds}m")
     } else {
-        format!("{}S", milliseconds.div_ceil(1_000).min(MOST_GRPC_UNITS))
+        format!("{}S", milliseconds.div_ceil(1_000).min(MAX_GRPC_UNITS))
     }
 }
 
-/// Makes the headers of a gRPC answer those of a Connect answer.
-pub(super) fn become_connect(headers: &mut HeaderMap) {
+/// Rewrites gRPC response headers as Connect headers.
+pub(super) fn convert_to_connect(headers: &mut HeaderMap) {
     for name in [CONTENT_TYPE, CONTENT_LENGTH, TRANSFER_ENCODING, CONNECTION, TRAILER] {
         headers.remove(name);
     }
     remove_grpc(headers);
 }
 
-/// Takes out what gRPC says in headers or trailers about itself.
+/// Removes all `grpc-*` entries from headers or trailers.
 pub(super) fn remove_grpc(headers: &mut HeaderMap) {
     let names: Vec<_> =
         headers.keys().filter(|name| name.as_str().starts_with("grpc-")).cloned().collect();
@@ -152,9 +152,8 @@ pub(super) fn remove_grpc(headers: &mut HeaderMap) {
 mod tests {
     use super::*;
 
-    /// Without it a caller's deadline could be lost or stretched on its way to the handler.
     #[test]
-    fn timeouts_become_those_of_grpc() {
+    fn timeout_is_formatted_for_grpc_and_rounded_up() {
         let cases = [
             (0, "0m"),
             (1, "1m"),
@@ -169,9 +168,8 @@ mod tests {
         assert_eq!(grpc_timeout(Duration::from_micros(1_500)), "2m");
     }
 
-    /// Without it a mistyped time limit would silently be none at all.
     #[test]
-    fn a_bad_timeout_is_refused() {
+    fn malformed_connect_timeout_is_rejected() {
         for text in ["", "1s", "-1", "+1", "1.5", "12345678901", "ten"] {
             let mut headers = HeaderMap::new();
             headers.insert(TIMEOUT, HeaderValue::from_static(text));
@@ -180,9 +178,8 @@ mod tests {
         }
     }
 
-    /// Without it a client could forge gRPC's own headers, or its metadata not reach the handler.
     #[test]
-    fn only_metadata_reaches_the_handler() {
+    fn protocol_headers_are_stripped_and_metadata_is_kept() {
         let mut headers = HeaderMap::new();
         for (name, value) in [
             ("authorization", "Bearer x"),
@@ -194,7 +191,7 @@ mod tests {
         ] {
             headers.insert(HeaderName::from_static(name), HeaderValue::from_static(value));
         }
-        become_grpc(&mut headers, Some(Duration::from_millis(4)));
+        convert_to_grpc(&mut headers, Some(Duration::from_millis(4)));
         let mut names: Vec<_> = headers.keys().map(HeaderName::as_str).collect();
         names.sort_unstable();
         assert_eq!(

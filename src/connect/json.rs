@@ -5,14 +5,14 @@ use prost::Message as _;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
 use tonic::Status;
 
-/// Unknown fields and enum names are skipped, as connect-go and connect-es do, so that a newer client can
-/// call an older replica.
+/// Unknown fields and enum names are skipped, as connect-go and connect-es do, so that a newer
+/// client can call an older replica.
 const REQUEST: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
 
-/// lowerCamelCase names, 64-bit integers as strings, default values left out.
-const ANSWER: SerializeOptions = SerializeOptions::new();
+/// Responses use `lowerCamelCase` names, write 64-bit integers as strings, and omit default values.
+const RESPONSE: SerializeOptions = SerializeOptions::new();
 
-/// Turns a JSON request into protobuf, appended to `out`.
+/// Converts a JSON request to protobuf and appends it to `out`.
 pub(super) fn to_protobuf(
     json: &[u8],
     descriptor: &MessageDescriptor,
@@ -21,7 +21,7 @@ pub(super) fn to_protobuf(
     let name = descriptor.full_name();
     if json.is_empty() {
         return Err(Status::invalid_argument(format!(
-            "the body is empty, which is no JSON object of {name}; send at least {{}}"
+            "the body is empty, but a JSON object of {name} is required; send at least {{}}"
         )));
     }
     if let Err(error) = str::from_utf8(json) {
@@ -31,7 +31,7 @@ pub(super) fn to_protobuf(
         )));
     }
     let invalid = |error: serde_json::Error| {
-        Status::invalid_argument(format!("the body is no JSON object of {name}: {error}"))
+        Status::invalid_argument(format!("the body is not a valid JSON object of {name}: {error}"))
     };
     let mut source = serde_json::Deserializer::from_slice(json);
     let message =
@@ -42,19 +42,20 @@ pub(super) fn to_protobuf(
     message.encode(out).map_err(|error| Status::internal(format!("cannot encode {name}: {error}")))
 }
 
-/// Turns a protobuf answer into JSON.
+/// Converts a protobuf response to JSON.
 pub fn from_protobuf(message: Bytes, descriptor: &MessageDescriptor) -> Result<Bytes, Status> {
     let name = descriptor.full_name();
     let mut out = BytesMut::with_capacity(message.len().saturating_mul(2)).writer();
-    let message = DynamicMessage::decode(descriptor.clone(), message)
-        .map_err(|error| Status::internal(format!("the answer is no {name}: {error}")))?;
+    let message = DynamicMessage::decode(descriptor.clone(), message).map_err(|error| {
+        Status::internal(format!("the response is not a valid {name}: {error}"))
+    })?;
     message
-        .serialize_with_options(&mut serde_json::Serializer::new(&mut out), &ANSWER)
+        .serialize_with_options(&mut serde_json::Serializer::new(&mut out), &RESPONSE)
         .map_err(|error| Status::internal(format!("cannot write {name} as JSON: {error}")))?;
     Ok(out.into_inner().freeze())
 }
 
-/// Whether `message` can be read at all; a handler's own failure says nothing about that.
+/// Returns whether `message` decodes as the given protobuf type.
 pub(super) fn is_protobuf(message: Bytes, descriptor: &MessageDescriptor) -> bool {
     DynamicMessage::decode(descriptor.clone(), message).is_ok()
 }
@@ -77,9 +78,8 @@ mod tests {
         Ok(api::HeartbeatRequest::decode(out.freeze()).unwrap())
     }
 
-    /// Without it requests of scripts written in either case, or by newer clients, would be refused.
     #[test]
-    fn requests_are_read_in_either_case_and_unknown_fields_skipped() {
+    fn json_request_accepts_camel_and_snake_case_and_skips_unknown_fields() {
         for json in [
             r#"{"nodeId":"n","metrics":{"gpuMetrics":[{"gpuIndex":1,"memoryUsed":"42"}]}}"#,
             r#"{"node_id":"n","metrics":{"gpu_metrics":[{"gpu_index":1,"memory_used":42}]},"new":{"a":[1]}}"#,
@@ -91,9 +91,8 @@ mod tests {
         }
     }
 
-    /// Without it a caller of a malformed request would not learn where it is wrong.
     #[test]
-    fn bad_json_is_named() {
+    fn invalid_json_error_describes_the_problem() {
         let cases: [(&[u8], &str); 7] = [
             (b"", "empty"),
             (b"{", "line 1 column 1"),
@@ -111,9 +110,8 @@ mod tests {
         }
     }
 
-    /// Without it `curl` users would see another JSON than the original's.
     #[test]
-    fn answers_follow_the_json_mapping() {
+    fn json_response_follows_the_protobuf_json_mapping() {
         let node = api::NodeInfo {
             node_id: "n".to_owned(),
             status: api::NodeStatus::Active.into(),

@@ -1,26 +1,25 @@
-//! One port for every client: a bridge between the Connect protocol and the gRPC services behind it.
+//! A bridge from the Connect protocol to the gRPC services, so that one port serves all clients.
 //!
-//! A gRPC call goes straight to its service. A Connect call becomes a gRPC call within the process and its
-//! answer a Connect answer again, so that one handler serves all; gRPC-Web likewise, by tonic-web. What is no
-//! call at all goes to a plain router.
+//! gRPC calls go directly to their service. Connect calls are converted to gRPC in process and
+//! their responses are converted back, so one handler serves every protocol. tonic-web does the
+//! same for gRPC-Web. All other requests go to a plain HTTP router.
 //!
-//! | file | for |
+//! | module | purpose |
 //! |---|---|
-//! | `bridge` | [`Bridge`]: tells requests apart by path, method and content type |
-//! | `core` | what every kind of call works with |
-//! | `gate` | [`Gate`]: who may call, asked before the body is read |
-//! | `limits` | [`Limits`]: how much one call, and all together, may take |
-//! | `methods` | [`MethodTable`]: the methods and their messages, from the descriptors |
-//! | `unary`, `stream` | the two shapes of a Connect call |
-//! | `head`, `get`, `media` | what headers, query and content type say |
-//! | `body` | bodies held to limits of length, silence and memory |
-//! | `json`, `gzip`, `frame` | forms of a message |
-//! | `offload` | threads for long conversions |
-//! | `backend`, `answer` | the gRPC call behind, and its answer |
-//! | `reply` | [`Answer`], and refusals by HTTP's own means |
-//! | `error` | statuses as HTTP status and JSON |
+//! | `bridge` | [`Bridge`]: routes requests by path, method and content type |
+//! | `core` | state shared by all protocols |
+//! | `gate` | [`CallAuthorizer`]: authorizes a call before its body is read |
+//! | `limits` | [`Limits`]: per-call and global resource limits |
+//! | `methods` | [`MethodTable`]: methods and message types, from the descriptors |
+//! | `unary`, `stream` | unary and streaming Connect calls |
+//! | `head`, `get`, `media` | parsing of headers, query string and content type |
+//! | `body` | request bodies with size, idle and memory limits |
+//! | `json`, `gzip`, `frame` | message encodings |
+//! | `offload` | threads for slow conversions |
+//! | `backend`, `grpc_response` | the inner gRPC call and its response |
+//! | `reply` | [`Answer`], and HTTP-level error responses |
+//! | `error` | conversion of gRPC statuses to HTTP status and JSON |
 
-mod answer;
 mod backend;
 mod body;
 mod bridge;
@@ -29,6 +28,7 @@ mod error;
 mod frame;
 mod gate;
 mod get;
+mod grpc_response;
 mod gzip;
 mod head;
 mod json;
@@ -52,7 +52,10 @@ pub use json::from_protobuf as json;
 pub use reply::not_found as nothing_at;
 
 pub use bridge::{Bridge, BridgeParts};
-pub use gate::{Gate, OpenGate};
+pub use gate::{CallAuthorizer, OpenGate};
 pub use limits::Limits;
 pub use methods::{MethodTable, MethodTableError};
 pub use reply::Answer;
+
+/// The old name of [`CallAuthorizer`]. A trait cannot have a deprecated alias.
+pub use gate::CallAuthorizer as Gate;

@@ -2,30 +2,33 @@ use std::time::Duration;
 
 const MIB: usize = 1024 * 1024;
 
-/// What one call, and all calls together, may take.
+/// Resource limits for a single call and for all calls together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest request message in bytes, after decompression.
+    /// The maximum request message size in bytes, after decompression.
     pub request_bytes: usize,
-    /// Longest answer message in bytes, as protobuf and before compression. A message of a stream counts alone.
+    /// The maximum response message size in bytes, as uncompressed protobuf. It applies to each
+    /// message of a stream separately.
     pub answer_bytes: usize,
-    /// Bytes of unfinished requests that the replica holds at any time, over all connections.
+    /// The maximum bytes of unfinished requests that the replica buffers across all connections.
     pub buffered_bytes: usize,
-    /// Longest silence in the middle of a request's body.
+    /// The maximum idle time while a request body is being received.
     pub body_idle: Duration,
-    /// Conversions between JSON and protobuf of more than [`Limits::INLINE_BYTES`] that run at once; further
-    /// ones wait. They take several times the memory of their message.
+    /// The maximum number of concurrent conversions between JSON and protobuf for messages larger
+    /// than [`Limits::INLINE_BYTES`]. Further conversions wait, because each takes several times
+    /// its message size in memory.
     pub conversions: usize,
 }
 
 impl Limits {
-    /// Conversions up to this many bytes run where the call runs: they take less than a millisecond, which
-    /// is about what starting a thread for them would save.
+    /// Messages up to this many bytes are converted inline. That takes under a millisecond, so a
+    /// separate thread would gain nothing.
     pub const INLINE_BYTES: usize = 64 * 1024;
 }
 
 impl Default for Limits {
-    /// 64 MiB a message as the wire contract says; 512 MiB over all requests; 30 s of silence; two conversions.
+    /// Returns the defaults: 64 MiB per message (as the wire contract specifies), 512 MiB across
+    /// all requests, a 30 s idle timeout, and two concurrent conversions.
     fn default() -> Self {
         Self {
             request_bytes: 64 * MIB,

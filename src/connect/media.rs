@@ -2,7 +2,7 @@ use http::{HeaderMap, HeaderValue, header::CONTENT_TYPE};
 
 use super::methods::Shape;
 
-/// How a message is written.
+/// The encoding of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Codec {
     /// Binary protobuf.
@@ -12,7 +12,7 @@ pub(super) enum Codec {
 }
 
 impl Codec {
-    /// The codec that Connect calls `name`.
+    /// Returns the codec with the Connect name `name`, if it is supported.
     pub(super) fn named(name: &str) -> Option<Self> {
         match name {
             "proto" => Some(Self::Proto),
@@ -36,18 +36,18 @@ impl Codec {
     }
 }
 
-/// What a content type says of a request.
+/// The protocol and codec that a request's content type selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Media {
     /// gRPC with binary protobuf.
     Grpc,
-    /// gRPC-Web; the text is the content type as tonic-web wants it.
+    /// gRPC-Web, with the content type normalized for tonic-web.
     GrpcWeb(&'static str),
     /// A unary Connect call.
     Unary(Codec),
     /// A streaming Connect call.
     Stream(Codec),
-    /// Something else, or nothing.
+    /// An unsupported or missing content type.
     Other,
 }
 
@@ -56,7 +56,7 @@ impl Media {
         let Some(value) = headers.get(CONTENT_TYPE) else {
             return Self::Other;
         };
-        // The two that make up the traffic come before any parsing.
+        // The two most common content types are matched without parsing.
         match value.as_bytes() {
             b"application/grpc" => Self::Grpc,
             b"application/proto" => Self::Unary(Codec::Proto),
@@ -91,7 +91,8 @@ impl Media {
     }
 }
 
-/// Whether the parameters of a content type leave the text in UTF-8, the only form that JSON has here.
+/// Returns whether the content type parameters are compatible with UTF-8, the only charset
+/// supported for JSON.
 fn is_utf8(parameters: &str) -> bool {
     parameters.split(';').all(|parameter| {
         let Some((name, value)) = parameter.split_once('=') else {
@@ -104,7 +105,7 @@ fn is_utf8(parameters: &str) -> bool {
     })
 }
 
-/// The content types that a method takes, for the header `accept-post`.
+/// Returns the content types that a method accepts, for the `accept-post` header.
 pub(super) fn accept_post(shape: Shape) -> HeaderValue {
     HeaderValue::from_static(match shape {
         Shape::Unary => {
@@ -125,10 +126,8 @@ pub(super) fn accept_post(shape: Shape) -> HeaderValue {
 mod tests {
     use super::*;
 
-    /// Without it a client that adds a charset, as browsers do, would be turned away, or one that sends
-    /// another charset be misread.
     #[test]
-    fn content_types_are_recognised() {
+    fn content_type_selects_protocol_and_codec() {
         let cases = [
             ("application/grpc", Media::Grpc),
             ("application/grpc+proto", Media::Grpc),

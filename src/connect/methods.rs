@@ -8,41 +8,42 @@ use thiserror::Error;
 #[derive(Clone)]
 pub struct MethodTable {
     methods: HashMap<String, Arc<Method>>,
-    /// `/navarch.ControlPlaneService/`, and so on.
+    /// The path prefix of each service, such as `/navarch.ControlPlaneService/`.
     prefixes: Vec<String>,
 }
 
-/// What the bridge must know of a method.
+/// The properties of an RPC method that the bridge needs.
 #[derive(Clone, Debug)]
 pub(super) struct Method {
     pub(super) shape: Shape,
-    /// No side effects: may be called by GET.
+    /// Whether the method has no side effects and may therefore be called with GET.
     pub(super) safe: bool,
     pub(super) input: MessageDescriptor,
     pub(super) output: MessageDescriptor,
 }
 
-/// How many messages go each way.
+/// The streaming mode of an RPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
-    /// One each way.
+    /// One request and one response.
     Unary,
-    /// One there, any number back.
+    /// One request and a stream of responses.
     ServerStreaming,
-    /// Any number there: served by gRPC alone.
+    /// A stream of requests. Only gRPC serves these methods.
     ClientStreaming,
 }
 
-/// Why a [`MethodTable`] could not be made.
+/// An error from building a [`MethodTable`].
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum MethodTableError {
-    /// The bytes are no set of complete descriptors.
+    /// The bytes are not a complete protobuf descriptor set.
     #[error(
-        "the protobuf descriptors cannot be read: {0}; they are built into the program, so rebuild it"
+        "the protobuf descriptors cannot be read: {0}; they are compiled into the binary, so \
+         rebuild it"
     )]
     Descriptors(#[from] prost_reflect::DescriptorError),
-    /// A service to be served is not described.
+    /// A requested service is missing from the descriptors.
     #[error(
         "service {0} is in none of the protobuf descriptors; add its .proto file to proto/build.rs"
     )]
@@ -50,12 +51,12 @@ pub enum MethodTableError {
 }
 
 impl MethodTable {
-    /// The methods of `services` (full names), which `descriptor_sets` (encoded
-    /// `google.protobuf.FileDescriptorSet`s) describe.
+    /// Builds the table for `services`, given by full name, from `descriptor_sets` (encoded
+    /// `google.protobuf.FileDescriptorSet`s).
     ///
     /// # Errors
     ///
-    /// A set that cannot be decoded, or a service that no set describes.
+    /// Fails if a set cannot be decoded, or if no set describes one of the services.
     pub fn new(descriptor_sets: &[&[u8]], services: &[&str]) -> Result<Self, MethodTableError> {
         let mut pool = DescriptorPool::new();
         for set in descriptor_sets {
@@ -80,7 +81,8 @@ impl MethodTable {
         self.methods.get(path)
     }
 
-    /// Whether `path` lies in a service that this table serves, though it may name no method of it.
+    /// Returns whether `path` belongs to one of the table's services, even if the method does not
+    /// exist.
     pub(super) fn covers(&self, path: &str) -> bool {
         self.prefixes.iter().any(|prefix| path.starts_with(prefix))
     }
@@ -123,9 +125,8 @@ mod tests {
 
     const SERVICES: [&str; 2] = ["navarch.ControlPlaneService", "navarch.OperatorService"];
 
-    /// Without it GET could reach a method that changes the fleet, or a stream be answered as one message.
     #[test]
-    fn methods_are_read_from_the_descriptors() {
+    fn method_table_reads_streaming_mode_and_safety_from_descriptors() {
         let table = MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES).unwrap();
         let of = |path: &str| table.get(path).map(|method| (method.shape, method.safe));
         let cases = [
@@ -140,18 +141,16 @@ mod tests {
         }
     }
 
-    /// Without it the standard health service could not be called by Connect, as load balancers do.
     #[test]
-    fn services_of_several_sets_are_served() {
+    fn method_table_combines_several_descriptor_sets() {
         let sets = [navarch_proto::DESCRIPTORS, tonic_health::pb::FILE_DESCRIPTOR_SET];
         let table = MethodTable::new(&sets, &[SERVICES[0], "grpc.health.v1.Health"]).unwrap();
         assert!(table.get("/grpc.health.v1.Health/Check").is_some());
         assert!(table.covers("/navarch.ControlPlaneService/GetNode"));
     }
 
-    /// Without it a mistyped service name would silently be served by gRPC alone.
     #[test]
-    fn an_unknown_service_is_refused() {
+    fn method_table_rejects_unknown_service() {
         let error = MethodTable::new(&[navarch_proto::DESCRIPTORS], &["navarch.Nope"]).unwrap_err();
         assert!(error.to_string().contains("navarch.Nope"), "{error}");
     }

@@ -6,20 +6,22 @@ use tonic::Status;
 
 use super::Limits;
 
-/// Runs long conversions on threads of their own, a bounded number at once, so that they hold up no other call.
+/// Runs slow message conversions on a limited number of dedicated threads, so that they do not
+/// block other calls.
 #[derive(Clone)]
 pub(super) struct Offload {
     spawner: Arc<dyn Spawner>,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl Offload {
     pub(super) fn new(spawner: Arc<dyn Spawner>, conversions: usize) -> Self {
-        let places = Arc::new(Semaphore::new(conversions.clamp(1, Semaphore::MAX_PERMITS)));
-        Self { spawner, places }
+        let permits = Arc::new(Semaphore::new(conversions.clamp(1, Semaphore::MAX_PERMITS)));
+        Self { spawner, permits }
     }
 
-    /// Runs `convert`, which deals with about `bytes` bytes.
+    /// Runs `convert` on a message of about `bytes` bytes: inline if it is small, otherwise on a
+    /// dedicated thread.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         bytes: usize,
@@ -28,19 +30,20 @@ impl Offload {
         if bytes <= Limits::INLINE_BYTES {
             return convert();
         }
-        let place = Arc::clone(&self.places).acquire_owned().await;
+        let permit = Arc::clone(&self.permits).acquire_owned().await;
         let body = move || {
             let converted = convert();
-            drop(place);
+            drop(permit);
             converted
         };
         let converting = self.spawner.on_thread("connect-convert", body).map_err(|error| {
             Status::resource_exhausted(format!(
-                "no thread for a message of {bytes} bytes: {error}; send less in one call"
+                "cannot start a thread to convert a message of {bytes} bytes: {error}; send less \
+                 in one call"
             ))
         })?;
         converting
             .await
-            .unwrap_or_else(|_| Err(Status::internal("the conversion of a message ended early")))
+            .unwrap_or_else(|_| Err(Status::internal("the message conversion was aborted")))
     }
 }

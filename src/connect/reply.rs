@@ -17,17 +17,17 @@ use navarch_host::Clock;
 
 use super::{error::negotiation_failure, media, methods::Shape};
 
-/// What is read of a refused call's body, and for how long at most.
+/// The maximum number of bytes read from the body of a rejected call.
 const SMALL_BODY: usize = 64 << 10;
 const BODY_WAIT: Duration = Duration::from_millis(500);
 
-/// The answer of a [`super::Bridge`] to come.
+/// The response future returned by a [`super::Bridge`].
 #[must_use = "futures do nothing unless polled"]
 pub struct Answer(Kind);
 
 #[allow(
     clippy::large_enum_variant,
-    reason = "the large one is the hot path, which a box would cost an allocation a call"
+    reason = "the large variant is the hot path, where a box would add an allocation per call"
 )]
 enum Kind {
     Direct(RouteFuture<Infallible>),
@@ -36,7 +36,7 @@ enum Kind {
 }
 
 impl Answer {
-    /// The same after `wait`.
+    /// Delays the response by `wait`.
     pub(super) fn after(self, wait: Duration, clock: &Clock) -> Self {
         if wait.is_zero() {
             return self;
@@ -98,14 +98,15 @@ pub fn not_found(uri: &Uri) -> Response<Body> {
 }
 
 pub(super) fn wrong_method(allowed: &'static str) -> Answer {
-    let text = format!("this path takes {allowed} only");
+    let text = format!("this path accepts only {allowed}");
     let mut response = negotiation_failure(StatusCode::METHOD_NOT_ALLOWED, &text);
     response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
     response.into()
 }
 
-/// Answers a call that is refused by its head once its body has come, if that is small and comes soon: curl before 7.89 takes an
-/// answer that comes first for a broken stream.
+/// Sends `response` to a rejected call after reading its body, if the body is small and arrives
+/// quickly. curl before 7.89 treats a response that precedes the end of the body as a broken
+/// stream.
 pub(super) fn refuse<B>(body: B, clock: Clock, response: Response<Body>) -> Answer
 where
     B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
@@ -114,7 +115,7 @@ where
         return response.into();
     }
     async move {
-        // Too slow or too large: the answer goes out all the same.
+        // The response is sent even if the body is too slow or too large.
         let _ = clock.timeout(BODY_WAIT, discard(body)).await;
         response
     }
@@ -135,7 +136,7 @@ async fn discard<B: HttpBody<Data = Bytes> + Unpin>(mut body: B) {
 pub(super) fn wrong_media(shape: Shape) -> Response<Body> {
     let accepted = media::accept_post(shape);
     let text = format!(
-        "the content type is not served here; send one of {}",
+        "the content type is not supported for this method; send one of {}",
         accepted.to_str().unwrap_or_default()
     );
     let mut response = negotiation_failure(StatusCode::UNSUPPORTED_MEDIA_TYPE, &text);
@@ -157,9 +158,10 @@ mod tests {
 
     use super::*;
 
-    /// Without it curl before 7.89 says "stream error" in place of the reason for about half of the calls that are refused.
+    /// Otherwise curl before 7.89 prints "stream error" instead of the reason for about half of the
+    /// rejected calls.
     #[tokio::test]
-    async fn a_refusal_comes_after_a_small_body_and_waits_for_no_large_one() {
+    async fn rejection_waits_for_a_small_body_but_not_a_large_one() {
         const CHUNK: usize = 16 << 10;
         for (chunks, read) in [(1, 1), (4, 4), (1_000, 5)] {
             let taken = Arc::new(AtomicUsize::new(0));

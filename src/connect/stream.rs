@@ -14,11 +14,11 @@ use serde::Serialize;
 use tonic::{Code, Status};
 
 use super::{
-    answer,
     body::Framing,
-    core::{Core, GRACE, too_late},
+    core::{Core, GRACE, deadline_exceeded_error},
     error::{ErrorBody, Failure},
     frame::{self, COMPRESSED, Deframer, END_STREAM},
+    grpc_response,
     gzip::Coding,
     head::{self, CallHead},
     json,
@@ -27,7 +27,7 @@ use super::{
 };
 
 impl Core {
-    /// Serves a Connect call that answers with a stream.
+    /// Serves a server-streaming Connect call.
     pub(super) async fn stream(
         &self,
         method: &Method,
@@ -60,10 +60,10 @@ impl Core {
         let mut buffer = frame::open(message.len());
         buffer.extend_from_slice(&message);
         let request = self.framed(method, codec, coding, buffer).await?;
-        head::become_grpc(&mut parts.headers, self.time_left(head.deadline)?);
+        head::convert_to_grpc(&mut parts.headers, self.time_left(head.deadline)?);
         let response = self.backend.call(parts, request.clone(), true).await;
-        let (headers, inner) =
-            answer::open(response).map_err(|failure| answer::blame(failure, &request, method))?;
+        let (headers, inner) = grpc_response::open(response)
+            .map_err(|failure| grpc_response::reclassify_decode_error(failure, &request, method))?;
         let deadline = head.deadline.map(|deadline| self.clock.sleep_until(deadline + GRACE));
         let mut response = Response::new(Body::new(StreamBody {
             inner,
@@ -80,7 +80,7 @@ impl Core {
     }
 }
 
-/// The one message of a request, and how it is compressed.
+/// Extracts the single message of a request, and returns it with its compression.
 fn only_request(body: &[u8], coding: Coding, limit: usize) -> Result<(Coding, Bytes), Status> {
     let mut deframer = Deframer::default();
     deframer.push(body);
@@ -106,12 +106,12 @@ fn only_request(body: &[u8], coding: Coding, limit: usize) -> Result<(Coding, By
             "the message is marked as compressed, but connect-content-encoding names no compression",
         )),
         (other, Coding::Identity | Coding::Gzip) => Err(Status::invalid_argument(format!(
-            "the flags {other:#010b} of the message are unknown; a request's may be 0 or 1"
+            "the message has unknown flags {other:#010b}; a request must use 0 or 1"
         ))),
     }
 }
 
-/// What a Connect stream ends with.
+/// The JSON payload of the last frame of a Connect stream.
 #[derive(Debug, Serialize)]
 struct EndStream<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -129,19 +129,20 @@ fn end_frame(status: &Status, trailers: &HeaderMap) -> Bytes {
     }
     let end =
         EndStream { error: (status.code() != Code::Ok).then(|| ErrorBody::of(status)), metadata };
-    // Strings and lists of strings always become JSON, and short ones.
+    // Serializing and framing a few short strings cannot fail.
     let json = serde_json::to_vec(&end).unwrap_or_default();
     frame::frame(&json, END_STREAM).unwrap_or_default()
 }
 
-/// A stream that has failed before its first message; its HTTP status is 200 as of any other.
+/// Builds the response for a stream that failed before its first message. Its HTTP status is 200,
+/// as for every Connect stream.
 pub(super) fn failed_stream(failure: &Failure, codec: Codec) -> Response<Body> {
     let mut response = Response::new(Body::from(end_frame(&failure.status, &failure.headers)));
     response.headers_mut().insert(CONTENT_TYPE, codec.stream_content_type());
     response
 }
 
-/// A gRPC stream told in Connect's framing.
+/// A response body that converts a gRPC stream to Connect framing.
 struct StreamBody {
     inner: Body,
     deframer: Deframer,
@@ -158,7 +159,7 @@ impl StreamBody {
         end_frame(status, trailers)
     }
 
-    /// The next message that has come whole, in Connect's framing.
+    /// Returns the next complete message in Connect framing, if one is buffered.
     fn next_message(&mut self) -> Result<Option<Bytes>, Status> {
         match self.deframer.next(self.limit)? {
             None => Ok(None),
@@ -185,7 +186,7 @@ impl StreamBody {
             if let Some(deadline) = &mut self.deadline
                 && deadline.poll_unpin(context).is_ready()
             {
-                return Poll::Ready(self.end(&too_late(), &HeaderMap::new()));
+                return Poll::Ready(self.end(&deadline_exceeded_error(), &HeaderMap::new()));
             }
             let mut trailers = match ready!(Pin::new(&mut self.inner).poll_frame(context)) {
                 Some(Ok(frame)) => match frame.into_data() {
@@ -201,7 +202,7 @@ impl StreamBody {
                 }
                 None => HeaderMap::new(),
             };
-            let status = answer::end_status(&mut trailers);
+            let status = grpc_response::end_status(&mut trailers);
             return Poll::Ready(self.end(&status, &trailers));
         }
     }

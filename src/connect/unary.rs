@@ -9,12 +9,12 @@ use prost_reflect::MessageDescriptor;
 use tonic::Status;
 
 use super::{
-    answer::{self, GrpcAnswer},
     body::Framing,
     core::Core,
     error::Failure,
     frame::{self, HEADER_BYTES},
     get::GetCall,
+    grpc_response::{self, GrpcAnswer},
     gzip::{self, Coding},
     head::{self, CallHead},
     json,
@@ -22,16 +22,17 @@ use super::{
     methods::Method,
 };
 
-/// A gzip stream longer than a 16th of [`super::Limits::INLINE_BYTES`] is unpacked on a thread of its own:
-/// it may grow a thousandfold.
+/// The factor by which a gzip body's size is scaled before it is compared with
+/// [`super::Limits::INLINE_BYTES`]. Decompression can expand data a thousandfold, so smaller bodies
+/// already get a dedicated thread.
 const GZIP_WEIGHT: usize = 16;
 
-/// Where the message of a unary call is.
+/// The location of a unary call's request message.
 #[derive(Debug)]
 pub(super) enum Source {
-    /// In the body of a POST.
+    /// The body of a POST request.
     Body(Body),
-    /// In the query of a GET.
+    /// The query string of a GET request.
     Query(GetCall),
 }
 
@@ -76,15 +77,16 @@ impl Core {
         };
         let request = self.framed(method, codec, coding, buffer).await?;
         parts.method = HttpMethod::POST;
-        head::become_grpc(&mut parts.headers, self.time_left(head.deadline)?);
+        head::convert_to_grpc(&mut parts.headers, self.time_left(head.deadline)?);
         let response = self.backend.call(parts, request.clone(), false).await;
         let answer = GrpcAnswer::collect(response, self.limits.answer_bytes)
             .await
-            .map_err(|failure| answer::blame(failure, &request, method))?;
+            .map_err(|failure| grpc_response::reclassify_decode_error(failure, &request, method))?;
         self.respond(method, codec, head.accepts_gzip, answer).await
     }
 
-    /// Makes a gRPC frame of the body that `buffer` holds behind room for a header.
+    /// Converts the request in `buffer`, which starts with space for a frame header, to a gRPC
+    /// frame.
     pub(super) async fn framed(
         &self,
         method: &Method,
@@ -102,7 +104,7 @@ impl Core {
         let convert = move || {
             let body = buffer.get(HEADER_BYTES..).unwrap_or_default();
             let mut plain = BytesMut::new();
-            // Nothing is nothing in every coding.
+            // An empty body is an empty message, regardless of compression.
             let body = if coding == Coding::Gzip && !body.is_empty() {
                 gzip::unpack(body, limit, &mut plain)?;
                 &plain
@@ -132,7 +134,7 @@ impl Core {
         } else {
             let weight = message.len();
             let output = method.output.clone();
-            let write = move || write_answer(message, codec, accepts_gzip, &output);
+            let write = move || encode_response(message, codec, accepts_gzip, &output);
             self.offload.run(weight, write).await?
         };
         let mut response = Response::new(Body::from(body));
@@ -147,8 +149,8 @@ impl Core {
     }
 }
 
-/// `message` as the client wants it, and whether it is compressed.
-fn write_answer(
+/// Encodes `message` in the client's format. Returns the bytes and whether they are compressed.
+fn encode_response(
     message: Bytes,
     codec: Codec,
     accepts_gzip: bool,
@@ -158,10 +160,10 @@ fn write_answer(
         Codec::Proto => message,
         Codec::Json => json::from_protobuf(message, output)?,
     };
-    if !accepts_gzip || plain.len() < gzip::LEAST_BYTES {
+    if !accepts_gzip || plain.len() < gzip::MIN_COMPRESSED_BYTES {
         return Ok((plain, false));
     }
     let packed = gzip::pack(&plain)
-        .map_err(|error| Status::internal(format!("cannot compress the answer: {error}")))?;
+        .map_err(|error| Status::internal(format!("cannot compress the response: {error}")))?;
     Ok((packed, true))
 }

@@ -15,76 +15,78 @@ use navarch_store::{
 use tokio_util::sync::CancellationToken;
 
 const NAME: &str = "backup";
-/// How long it may take to save and check a file; a disk that has not answered by then will hardly do so.
+/// Timeout for saving and verifying a backup file.
 const SAVE_LIMIT: Duration = Duration::from_secs(600);
-/// The same for a look at the directory.
-const LOOK_LIMIT: Duration = Duration::from_secs(10);
-/// `LogTime` may run a little faster than the clock that is waited on.
+/// Timeout for listing the backup directory.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum interval between passes. Log time can run slightly faster than the timer's clock, so a
+/// long sleep could overshoot the next slot.
 const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 
-/// What backups are made with.
+/// The dependencies of the backup controller.
 #[derive(Clone)]
 pub struct BackupParts {
     pub config: BackupConfig,
-    /// This replica.
+    /// This replica's name and cluster, as used in file names.
     pub owner: Owner,
     pub source: Arc<dyn SnapshotSource>,
-    /// Starts the threads that write.
+    /// Spawns the threads that write backup files.
     pub spawner: Arc<dyn Spawner>,
     pub outcomes: Arc<Outcomes>,
 }
 
-/// Saves a snapshot of the group in each slot of the schedule.
+/// The controller that saves one snapshot of the group per backup slot.
 pub struct Backups {
     parts: BackupParts,
     directory: BackupDirectory,
-    /// The newest backup that lies in the directory, once somebody has looked.
+    /// The time of the newest backup in the directory. The outer `None` means that the directory
+    /// has not been scanned yet.
     found_ms: Option<Option<u64>>,
-    /// Saved, and the command has not done its part yet.
+    /// A saved backup for which the backup command has not succeeded yet.
     waiting: Option<RecordBackup>,
 }
 
-/// What is to be done for the present slot.
+/// The remaining work for the current backup slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// Save a file, then run the command.
+    /// Save a snapshot file, then run the backup command.
     Save,
-    /// Run the command again.
+    /// Retry the backup command on the already saved file.
     RunCommand,
 }
 
-/// What a plan is made of; times are `LogTime` in milliseconds.
+/// The inputs for planning a backup. All times are log time in milliseconds.
 #[derive(Clone, Copy, Debug, Default)]
 struct Situation {
     now_ms: u64,
     every: Duration,
-    /// The newest backup for which everything was done.
+    /// The time of the latest fully completed backup.
     done_ms: Option<u64>,
-    /// The one that waits for the command.
+    /// The time of the saved backup that is waiting for the backup command.
     waiting_ms: Option<u64>,
-    /// After a failure: when to try again.
+    /// The earliest retry time after a failure.
     not_before_ms: u64,
 }
 
 impl Situation {
-    fn is_served(&self, taken_ms: Option<u64>) -> bool {
-        // A time to come is no backup of this slot, whoever noted it.
+    fn is_in_current_slot(&self, taken_ms: Option<u64>) -> bool {
+        // A backup dated in the future does not count for the current slot.
         taken_ms.is_some_and(|taken_ms| {
             (slot_ms(self.now_ms, self.every)..=self.now_ms).contains(&taken_ms)
         })
     }
 
     fn plan(&self) -> Option<Step> {
-        if self.is_served(self.done_ms) || self.now_ms < self.not_before_ms {
+        if self.is_in_current_slot(self.done_ms) || self.now_ms < self.not_before_ms {
             return None;
         }
-        Some(if self.is_served(self.waiting_ms) { Step::RunCommand } else { Step::Save })
+        Some(if self.is_in_current_slot(self.waiting_ms) { Step::RunCommand } else { Step::Save })
     }
 
-    /// How long until there is something to do, if nobody does anything before.
+    /// Returns the delay until the next backup step is due.
     fn rest(&self) -> Duration {
         let every_ms = u64::try_from(self.every.as_millis()).unwrap_or(u64::MAX);
-        let next_ms = match self.is_served(self.done_ms) {
+        let next_ms = match self.is_in_current_slot(self.done_ms) {
             true => slot_ms(self.now_ms, self.every).saturating_add(every_ms),
             false => self.not_before_ms.max(self.now_ms + 1_000),
         };
@@ -102,8 +104,9 @@ impl Backups {
     fn situation(&self, fleet: &FleetState, now_ms: u64) -> Situation {
         let outcomes = &self.parts.outcomes;
         let known = outcomes.newest(fleet).map(|backup| backup.taken_ms);
-        // Files prove less than what is noted: their leader may have died before all was done.
-        let found = self.found_ms.flatten().filter(|_| !is_noted(fleet));
+        // Files count only if the log cannot record backups, because a leader may have crashed
+        // after writing a file but before finishing the backup.
+        let found = self.found_ms.flatten().filter(|_| !can_record_backups(fleet));
         Situation {
             now_ms,
             every: self.parts.config.every,
@@ -113,17 +116,18 @@ impl Backups {
         }
     }
 
-    /// What is noted in the log, so that whoever leads next knows which slots are served; a pass that could not do so leaves it
-    /// to the next one.
+    /// Returns the proposal that records this replica's latest backup, unless the log already has
+    /// it. The record lets the next leader skip completed slots. A failed proposal is retried in
+    /// the next pass.
     fn note(&self, fleet: &FleetState) -> Option<Kind> {
-        let last = self.parts.outcomes.last().filter(|_| is_noted(fleet))?;
+        let last = self.parts.outcomes.last().filter(|_| can_record_backups(fleet))?;
         let is_newer = fleet.last_backup().is_none_or(|noted| noted.taken_ms < last.taken_ms);
         is_newer.then(|| Kind::RecordBackup((*last).clone()))
     }
 
-    /// Looks, once a session, how new the newest file is that lies here. With a command it proves nothing: the leader may
-    /// have died before it ran.
-    async fn look(&mut self, clock: &Clock, now_ms: u64) {
+    /// Finds the newest backup in the directory, once per session. Skipped if a backup command is
+    /// configured, because a file does not show that the command ran.
+    async fn scan_directory(&mut self, clock: &Clock, now_ms: u64) {
         if self.found_ms.is_some() {
             return;
         }
@@ -132,18 +136,18 @@ impl Backups {
             return;
         }
         let (directory, owner) = (self.directory.clone(), self.parts.owner.clone());
-        let look = move || directory.newest_ms(&owner, now_ms);
-        // What cannot be read is told by the attempt that follows.
-        if let Ok(looked) = self.parts.spawner.on_thread("backup-look", look)
-            && let Ok(Ok(newest)) = clock.timeout(LOOK_LIMIT, looked).await
+        let scan_directory = move || directory.newest_ms(&owner, now_ms);
+        // A read error is ignored here, because the following backup attempt reports it.
+        if let Ok(scanned) = self.parts.spawner.on_thread("backup-look", scan_directory)
+            && let Ok(Ok(newest)) = clock.timeout(SCAN_TIMEOUT, scanned).await
         {
             self.found_ms = Some(newest);
         }
     }
 
-    /// Does what is due, and keeps what came of it for whoever asks.
+    /// Runs `step` and records the outcome for status and metrics.
     async fn attempt(&mut self, step: Step, leader: &LeaderSession, report: &mut Report) {
-        match self.carry_out(step, leader, report).await {
+        match self.run_step(step, leader, report).await {
             Ok(backup) => {
                 tracing::info!(path = backup.path, bytes = backup.bytes, "backup saved");
                 report.steps += 1;
@@ -162,7 +166,7 @@ impl Backups {
         }
     }
 
-    async fn carry_out(
+    async fn run_step(
         &mut self,
         step: Step,
         leader: &LeaderSession,
@@ -190,7 +194,7 @@ impl Backups {
         let BackupParts { config, owner, source, spawner, outcomes } = &self.parts;
         let name = BackupName::new(taken_ms, owner.clone());
         let ended = CancellationToken::new();
-        // When this pass is dropped, the thread gives up.
+        // Dropping this pass cancels the writer thread.
         let _guard = ended.clone().drop_guard();
         let directory = self.directory.clone();
         let saving = async {
@@ -202,13 +206,13 @@ impl Backups {
                 directory.save(&name, chunks, &ended)
             });
             saved.map_err(BackupError::Thread)?.await.unwrap_or_else(|_| {
-                Err(BackupError::Thread(io::Error::other("it ended with a panic")))
+                Err(BackupError::Thread(io::Error::other("the thread panicked")))
             })
         };
         let late = || BackupError::Late { directory: config.directory.clone(), limit: SAVE_LIMIT };
         let saved = clock.timeout(SAVE_LIMIT, saving).await.unwrap_or_else(|_| Err(late()))?;
         if let Some(error) = saved.unpruned {
-            report.fail(format!("an older backup stays: {error}"));
+            report.fail(format!("cannot remove an older backup: {error}"));
         }
         Ok(RecordBackup {
             replica: owner.replica.clone(),
@@ -237,20 +241,20 @@ impl Controller for Backups {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        self.look(leader.store().clock(), leader.now_ms()).await;
+        self.scan_directory(leader.store().clock(), leader.now_ms()).await;
         let step = self.situation(&leader.view().fleet, leader.now_ms()).plan();
         match (step, leader.check_lease()) {
             (None, _) => {}
-            (Some(_), Err(doubt)) => report.fail(doubt.to_string()),
+            (Some(_), Err(error)) => report.fail(error.to_string()),
             (Some(step), Ok(())) => self.attempt(step, leader, &mut report).await,
         }
-        let _ = leader.carry_out(self.note(&leader.view().fleet), &mut report).await;
+        let _ = leader.apply_steps(self.note(&leader.view().fleet), &mut report).await;
         report
     }
 }
 
-/// Whether all replicas know the entry that notes a backup.
-fn is_noted(fleet: &FleetState) -> bool {
+/// Returns whether the group's feature level supports recording backups in the log.
+fn can_record_backups(fleet: &FleetState) -> bool {
     fleet.level() >= required_level(&Kind::RecordBackup(RecordBackup::default()))
 }
 

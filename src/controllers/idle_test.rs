@@ -9,7 +9,8 @@ use crate::{
     testing::{TestFleet, pool},
 };
 
-/// Allocations of one pass of each controller, over a fleet with so many pools that have nothing to do.
+/// Returns the allocation count of one pass of each controller over a fleet with `pools` idle
+/// pools.
 fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
     let idle = |number: u32| PoolSpec { min_nodes: 0, ..pool(&format!("p{number:04}"), 0, 5) };
     let world = TestFleet::new((0..pools).map(idle).collect());
@@ -22,7 +23,7 @@ fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
         observers: Observers::default(),
     };
     let mut controllers = all(&parts);
-    // What is decided of a new pool is decided once.
+    // Warm-up passes make the one-time decisions for new pools.
     for controller in &mut controllers {
         for _ in 0..3 {
             world.reconcile(&mut **controller);
@@ -39,9 +40,8 @@ fn allocations(pools: u32) -> Vec<(&'static str, u64)> {
     controllers.iter_mut().map(pass).collect()
 }
 
-/// Without it a fleet of a thousand pools that rest would keep the leader's allocator busy for nothing.
 #[tokio::test(flavor = "current_thread")]
-async fn pools_at_rest_cost_no_allocations() {
-    // From 65 entries on a walk through a map allocates its path, once.
+async fn controller_allocations_do_not_grow_with_idle_pools() {
+    // Both sizes exceed 64 pools, above which iterating over a map makes one extra allocation.
     assert_eq!(allocations(100), allocations(900));
 }

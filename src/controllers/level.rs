@@ -11,13 +11,14 @@ use navarch_store::{
 use crate::periods::BUSY_PERIOD;
 
 const NAME: &str = "level";
-/// How often the replicas are asked while the group is below the level of this build.
-const ASK_PERIOD: Duration = Duration::from_secs(10);
-/// A group that is at the highest level has nothing to wait for.
+/// How often the replicas' builds are polled while the group is below this build's highest feature
+/// level.
+const POLL_PERIOD: Duration = Duration::from_secs(10);
+/// The pass interval once the group is at the highest feature level.
 const SETTLED_PERIOD: Duration = Duration::from_hours(1);
 
-/// Raises the level of the group once every replica has run a build that knows the next one for a day, unless an
-/// operator holds it.
+/// The controller that raises the group's feature level once every replica has supported the next
+/// level for a day, unless an operator has put the level on hold.
 pub(crate) struct Level;
 
 #[async_trait]
@@ -29,18 +30,20 @@ impl Controller for Level {
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
         match fleet.level() {
             HIGHEST_LEVEL.. => SETTLED_PERIOD,
-            // A new group, whose first configuration may wait for it.
+            // A new group is polled often, because its first configuration may need a higher level.
             _ if fleet.spec().is_none() => BUSY_PERIOD,
-            _ => ASK_PERIOD,
+            _ => POLL_PERIOD,
         }
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        // A new group goes through all levels in one pass, because its first configuration may need the highest.
+        // A new group passes through all levels in one pass, because its first configuration may
+        // need the highest.
         for _ in leader.view().fleet.level()..HIGHEST_LEVEL {
             let next = leader.store().next_level().await;
-            // Not by this replica's own clock, which may be the one that is wrong: there is no way back.
+            // Log time is used because this replica's wall clock may be wrong and raising the level
+            // is irreversible.
             let level = match plan(&next, leader.store().log_time_ms()) {
                 Ok(level) => level,
                 Err(waits_for) => {
@@ -49,7 +52,7 @@ impl Controller for Level {
                 }
             };
             let raise = Kind::SetLevel(SetLevel { level });
-            if leader.carry_out([raise], &mut report).await.is_break() {
+            if leader.apply_steps([raise], &mut report).await.is_break() {
                 break;
             }
         }
@@ -57,12 +60,12 @@ impl Controller for Level {
     }
 }
 
-/// The level to raise now, or what it waits for.
+/// Returns the feature level to raise the group to, or a message that explains the delay.
 fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
     let Some(level) = next.next else { return Err(String::new()) };
-    let waits = |what: String| Err(format!("level {} stays: {what}", next.level));
+    let waits = |what: String| Err(format!("staying at level {}: {what}", next.level));
     if next.hold.held {
-        return waits(format!("an operator holds it ({})", next.hold.reason));
+        return waits(format!("an operator has put the level on hold ({})", next.hold.reason));
     }
     if let Some(obstacle) = next.obstacles().first() {
         return waits(obstacle.clone());
@@ -71,7 +74,8 @@ fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
         Some(left_ms @ 1..) => {
             let hours = left_ms.div_ceil(3_600_000);
             waits(format!(
-                "level {level} is raised in {hours} h, or by `navarch replica level --raise`"
+                "level {level} will be raised in {hours} h; to raise it now, run `navarch \
+                 replica level --raise`"
             ))
         }
         _ => Ok(level),
@@ -103,14 +107,12 @@ mod tests {
         NextLevel { level: 0, next: Some(1), builds, hold }
     }
 
-    /// Without it the level would rise while a replica cannot follow, and stop it; or before anybody could know that the
-    /// new build has to go.
     #[test]
-    fn the_level_rises_when_all_have_known_the_next_one_for_a_day() {
+    fn level_is_raised_after_all_replicas_support_it_for_a_day() {
         let day_ago = NOW_MS - 24 * HOUR_MS;
         let known = Ok((1, day_ago));
         let table = [
-            ("known for a day", next(&[known, known, known], false), Ok(1)),
+            ("supported for a day", next(&[known, known, known], false), Ok(1)),
             ("a new group", next(&[Ok((1, 0)), Ok((1, 0))], false), Ok(1)),
             ("a second short", next(&[known, Ok((1, day_ago + 1_000))], false), Err("in 1 h")),
             (
@@ -123,8 +125,8 @@ mod tests {
                 next(&[known, known, Err("refused")], false),
                 Err("replica r3 does not answer"),
             ),
-            ("held", next(&[known, known], true), Err("an operator holds it")),
-            ("nobody to ask", next(&[], false), Ok(1)),
+            ("held", next(&[known, known], true), Err("an operator has put the level on hold")),
+            ("no replicas to query", next(&[], false), Ok(1)),
         ];
         for (case, next, expected) in table {
             match (plan(&next, NOW_MS), expected) {

@@ -1,22 +1,23 @@
-//! The leader's control loops. Each plans purely, from a state of the fleet to a list of steps, and then
-//! carries the steps out: intent into the log first, the provider called afterwards.
+//! The leader's control loops. Each controller plans a list of steps as a pure function of the
+//! fleet state and then applies them. An intent is always committed to the log before the provider
+//! is called.
 //!
-//! | module | for |
+//! | module | purpose |
 //! |---|---|
-//! | `cloud` | calls to the clouds, at the rate they allow |
-//! | `notify` | telling the workload system and observers |
-//! | `scheduling` | Slurm and Kubernetes: their nodes follow the fleet's, and their work says which machines are needed |
-//! | `breaker` | silent and failing nodes, and when to stop acting on them |
-//! | `bootstrap` | setting up new machines over SSH |
-//! | `provisioning` | from a pool's target to running instances |
-//! | `replacement` | replacing lost and unhealthy nodes |
-//! | `scaling` | the size of pools |
-//! | `cleanup` | instances and records that have to go |
-//! | `level` | controller: the group goes to the level that all of its replicas know |
-//! | `backup` | controller: each slot of the schedule has a snapshot in the leader's directory |
-//! | `periods`, `retries` | how often controllers look, and when a failed call is made again |
+//! | `cloud` | rate-limited calls to cloud providers |
+//! | `notify` | notifications to the workload system and observers |
+//! | `scheduling` | syncs node state to Slurm and Kubernetes, and reads their demand |
+//! | `breaker` | detects lost and failing nodes, and suspends remediation on mass failures |
+//! | `bootstrap` | sets up new machines over SSH |
+//! | `provisioning` | launches instances until each pool reaches its target |
+//! | `replacement` | replaces lost and unhealthy nodes |
+//! | `scaling` | sets pool sizes |
+//! | `cleanup` | terminates instances and deletes old records |
+//! | `level` | raises the feature level once every replica supports it |
+//! | `backup` | saves scheduled snapshots in the leader's backup directory |
+//! | `periods`, `retries` | polling intervals and retry backoff |
 //!
-//! A module imports only from those above it.
+//! A module imports only from modules listed above it.
 
 mod backup;
 mod bootstrap;
@@ -33,7 +34,7 @@ mod scaling;
 mod scheduling;
 
 #[cfg(test)]
-mod figures_test;
+mod autoscaling_metrics_test;
 #[cfg(test)]
 mod idle_test;
 #[cfg(test)]
@@ -60,39 +61,47 @@ use self::{
         breaker_controller::Breaker, lost_nodes::LostNodes, missing_instances::MissingInstances,
     },
     notify::keyed_calls::BusyKeys,
-    provisioning::{stale_instances::StaleInstances, unresolved_orders::UnresolvedOrders},
+    provisioning::{stale_instances::StaleInstances, unresolved_launches::UnresolvedLaunches},
     scheduling::{scheduler_nodes, schedulers::Schedulers},
 };
 pub use self::{
-    cloud::providers::{Build, Providers},
-    notify::notifiers::{BuildChannels, Notifiers},
+    cloud::providers::{ProviderFactory, Providers},
+    notify::notifiers::{NotifierFactory, Notifiers},
 };
 #[doc(hidden)]
 pub use cloud::providers::AgentDelivery;
 
-/// What the controllers work with.
+/// The old name of [`ProviderFactory`].
+#[deprecated(since = "0.3.0", note = "renamed to `ProviderFactory`")]
+pub type Build = ProviderFactory;
+
+/// The old name of [`NotifierFactory`].
+#[deprecated(since = "0.3.0", note = "renamed to `NotifierFactory`")]
+pub type BuildChannels = NotifierFactory;
+
+/// The shared dependencies of the controllers.
 #[derive(Clone)]
 pub struct ControllerParts {
-    /// Who was heard from when.
+    /// The last heartbeat of each node.
     pub liveness: Arc<Liveness>,
-    /// The clouds.
+    /// The configured cloud providers.
     pub providers: Arc<Providers>,
-    /// Where the autoscaler's figures come from: `metrics_source::built_in`, and whatever sources a composition
-    /// root adds to it with [`Sources::with`].
+    /// The autoscaler's metrics sources: `metrics_source::built_in`, plus any that the application
+    /// adds with [`Sources::with`].
     pub metrics: Arc<Sources>,
-    /// Which autoscaler each pool goes by.
+    /// Selects the autoscaler for each pool.
     pub autoscalers: Autoscalers,
-    /// Whom the configuration has told of nodes.
+    /// The notification targets defined in the configuration.
     pub notifiers: Arc<Notifiers>,
-    /// Who else is told.
+    /// Additional observers of node events.
     pub observers: Observers,
 }
 
-/// Fresh controllers for a session.
+/// Creates all controllers for a new leader session.
 pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
     let ControllerParts { liveness, providers, metrics, autoscalers, notifiers, observers } = parts;
     let (busy_keys, unresolved_orders, missing_instances) =
-        (BusyKeys::default(), UnresolvedOrders::default(), MissingInstances::default());
+        (BusyKeys::default(), UnresolvedLaunches::default(), MissingInstances::default());
     let (set_ups, schedulers) = (SetUps::default(), Schedulers::default());
     let bootstrapper = providers.ssh().map(|ssh| -> Box<dyn Controller> {
         Box::new(Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone()))
@@ -101,36 +110,37 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())),
         Box::new(
             scaling::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
-                .asking(schedulers.clone()),
+                .with_schedulers(schedulers.clone()),
         ),
         Box::new(
             provisioning::provisioner::Provisioner::new(Arc::clone(providers))
-                .telling(unresolved_orders.clone()),
+                .with_unresolved_launches(unresolved_orders.clone()),
         ),
         Box::new(scaling::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
         Box::new(
-            scaling::scale_down::ScaleDown::new(Arc::clone(liveness)).asking(schedulers.clone()),
+            scaling::scale_down::ScaleDown::new(Arc::clone(liveness))
+                .with_schedulers(schedulers.clone()),
         ),
         Box::new(cleanup::terminator::Terminator::new(Arc::clone(providers))),
         Box::new(
             StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
                 .aware_of(set_ups)
-                .asking(schedulers.clone()),
+                .with_schedulers(schedulers.clone()),
         ),
         Box::new(Breaker::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(LostNodes::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(
             replacement::replacer::Replacer::new(Arc::clone(providers), Arc::clone(liveness))
                 .aware_of(missing_instances.clone())
-                .asking(schedulers.clone()),
+                .with_schedulers(schedulers.clone()),
         ),
         Box::new(replacement::host_repairs::HostRepairs::new(Arc::clone(providers))),
         Box::new(replacement::restarter::Restarter::new(Arc::clone(providers))),
         Box::new(
             cleanup::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
-                .told_by(unresolved_orders)
-                .telling(missing_instances)
-                .asking(schedulers.clone()),
+                .with_unresolved_launches(unresolved_orders)
+                .with_missing_instances(missing_instances)
+                .with_schedulers(schedulers.clone()),
         ),
         Box::new(notify::drainer::Drainer::new(Arc::clone(notifiers), busy_keys.clone())),
         Box::new(notify::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys)),

@@ -2,14 +2,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use navarch_host::{Instant, SharedRng};
 
-/// First and longest pause before something is tried again.
+/// Initial delay before a retry.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
-/// When what failed is tried again: after pauses that double, with up to a quarter of jitter.
+/// Per-key exponential backoff, with up to 25% jitter.
 pub(crate) struct Retries<K> {
-    chance: SharedRng,
-    known: BTreeMap<K, Retry>,
+    rng: SharedRng,
+    entries: BTreeMap<K, Retry>,
 }
 
 #[derive(Clone, Copy)]
@@ -19,53 +19,54 @@ struct Retry {
 }
 
 impl<K: Ord> Retries<K> {
-    /// Nothing failed yet; the jitter differs from run to run.
+    /// Creates an empty backoff table whose jitter comes from the system's random source.
     pub(crate) fn new() -> Self {
-        Self::drawn_from(SharedRng::system())
+        Self::with_rng(SharedRng::system())
     }
 
-    /// The same with jitter that is drawn from `chance`.
-    pub(crate) fn drawn_from(chance: SharedRng) -> Self {
-        Self { chance, known: BTreeMap::new() }
+    /// Creates an empty backoff table whose jitter comes from `rng`.
+    pub(crate) fn with_rng(rng: SharedRng) -> Self {
+        Self { rng, entries: BTreeMap::new() }
     }
 
-    /// Whether it is time to try.
+    /// Returns whether `key` may be attempted at `now`.
     pub(crate) fn is_due(&self, key: &K, now: Instant) -> bool {
-        self.known.get(key).is_none_or(|retry| retry.not_before <= now)
+        self.entries.get(key).is_none_or(|retry| retry.not_before <= now)
     }
 
-    /// After one more failure: how many there were in a row, this one included.
+    /// Records a failure, schedules the retry and returns the number of consecutive failures.
     pub(crate) fn failed(&mut self, key: K, now: Instant) -> u32 {
         let attempts = self.attempts(&key);
         let pause = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(attempts)).min(LONGEST_PAUSE);
-        self.put_off(key, now, pause)
+        self.failed_with_delay(key, now, pause)
     }
 
-    /// After one more failure that itself says how long to wait: how many there were in a row.
-    pub(crate) fn put_off(&mut self, key: K, now: Instant, pause: Duration) -> u32 {
+    /// Records a failure with an explicit retry delay and returns the number of consecutive
+    /// failures.
+    pub(crate) fn failed_with_delay(&mut self, key: K, now: Instant, pause: Duration) -> u32 {
         let attempts = self.attempts(&key).saturating_add(1);
-        let not_before = now + pause.mul_f64(1.0 + 0.25 * self.chance.share());
-        self.known.insert(key, Retry { attempts, not_before });
+        let not_before = now + pause.mul_f64(1.0 + 0.25 * self.rng.share());
+        self.entries.insert(key, Retry { attempts, not_before });
         attempts
     }
 
-    /// How many there were in a row.
+    /// Returns the number of consecutive failures for `key`.
     pub(crate) fn attempts(&self, key: &K) -> u32 {
-        self.known.get(key).map_or(0, |retry| retry.attempts)
+        self.entries.get(key).map_or(0, |retry| retry.attempts)
     }
 
-    /// After a success that wants another look: not before `not_before`.
+    /// Resets the failure count after a success and schedules the next attempt for `not_before`.
     pub(crate) fn rest(&mut self, key: K, not_before: Instant) {
-        self.known.insert(key, Retry { attempts: 0, not_before });
+        self.entries.insert(key, Retry { attempts: 0, not_before });
     }
 
-    /// There is nothing to try again.
+    /// Removes the backoff state of `key`.
     pub(crate) fn forget(&mut self, key: &K) {
-        self.known.remove(key);
+        self.entries.remove(key);
     }
 
-    /// Keeps what is still to be tried.
+    /// Removes the backoff state of every key for which `keep` returns false.
     pub(crate) fn retain(&mut self, keep: impl Fn(&K) -> bool) {
-        self.known.retain(|key, _| keep(key));
+        self.entries.retain(|key, _| keep(key));
     }
 }

@@ -8,7 +8,7 @@ use navarch_host::{Clock, Spawner};
 use navarch_provider::{
     InstanceType, Machine,
     fake::{
-        AgentBooter, CloudFault, Filter, MachineHost, MachineIds, Ordered, Page, Refusal,
+        AgentLauncher, CloudFault, Filter, MachineHost, MachineIds, Ordered, Page, Refusal,
         SimulatedCloud, Terminated,
     },
     timestamp::millis,
@@ -20,24 +20,25 @@ use super::{
     FakeCloudError, FakeCloudOptions, Watcher,
     agents::Credentials,
     audit_log::{AuditLogClosed, AuditLogFile, AuditLogWriter, Change, Effect},
-    faults::{FaultPlan, Hit, Operation},
-    inner::{Asked, Inner, Note, agent_note},
+    faults::{FaultPlan, InjectedFault, Operation},
+    inner::{Inner, Note, RequestInfo, agent_note},
 };
 
-/// How a machine is killed.
+/// What happens to a machine when its agent is killed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Kill {
-    /// Its agent stops; the machine stays rented.
+    /// The agent stops, but the machine keeps running.
     #[default]
     Stays,
-    /// The cloud takes it back.
+    /// The cloud terminates the machine.
     Terminates,
-    /// It is gone without a trace.
+    /// The machine disappears from the API without a record.
     Vanishes,
 }
 
-/// Everything the fake cloud owns. What a request did is in the ledger before its caller is told.
+/// The fake cloud's shared state. Every request is written to the audit log before its response is
+/// sent.
 pub(super) struct CloudState {
     inner: Mutex<Inner>,
     writer: AuditLogWriter,
@@ -50,12 +51,12 @@ pub(super) struct CloudState {
 }
 
 impl CloudState {
-    /// Opens the ledger and rebuilds everything from it.
+    /// Opens the audit log and rebuilds the state by replaying it.
     pub(super) fn open(
         (options, ids): (&FakeCloudOptions, MachineIds),
         clock: Clock,
         spawner: Arc<dyn Spawner>,
-        (booter, credentials): (Arc<dyn AgentBooter>, Credentials),
+        (booter, credentials): (Arc<dyn AgentLauncher>, Credentials),
         stop: CancellationToken,
     ) -> Result<Arc<Self>, FakeCloudError> {
         let mut inner = Inner::new(options.cloud.clone(), ids);
@@ -71,7 +72,7 @@ impl CloudState {
             "ledger read"
         );
         let writer = AuditLogWriter::start(file, &*spawner)?;
-        let estate = Arc::new(Self {
+        let cloud_state = Arc::new(Self {
             host: MachineHost::new(clock.clone(), Arc::clone(&spawner), booter),
             credentials,
             inner: Mutex::new(inner),
@@ -81,11 +82,11 @@ impl CloudState {
             spawner,
             stop,
         });
-        estate.resume(&silent);
-        Ok(estate)
+        cloud_state.resume(&silent);
+        Ok(cloud_state)
     }
 
-    /// Switches on what was on, and waits for what was delayed.
+    /// Restarts the agents that were running and reschedules delayed launches.
     fn resume(self: &Arc<Self>, silent: &HashSet<String>) {
         let mut inner = self.lock();
         let now_ms = inner.advance(&self.clock);
@@ -107,10 +108,11 @@ impl CloudState {
         }
     }
 
-    /// Makes a change and its line as one. Cancelling the caller leaves both or neither.
+    /// Applies a change and appends its audit log entry atomically. If the caller is canceled,
+    /// either both happen or neither does.
     pub(super) async fn record<T>(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         act: impl FnOnce(&mut Inner, u64) -> (T, Note),
     ) -> Result<T, AuditLogClosed> {
         let slot = self.writer.slot().await?;
@@ -121,37 +123,40 @@ impl CloudState {
             if let (Some(watcher), Some(change)) = (&self.watcher, &note.change) {
                 watcher.changed(change, now_ms);
             }
-            (result, slot.send(inner.line(asked, note)))
+            (result, slot.send(inner.line(request_info, note)))
         };
         written.wait().await?;
         Ok(result)
     }
 
-    /// Carries an order out.
+    /// Executes a launch request.
     pub(super) async fn order(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         body: &[u8],
     ) -> Result<Result<Ordered, Refusal>, AuditLogClosed> {
-        let ordered =
-            self.record(asked, |inner, now_ms| self.order_now(inner, asked, body, now_ms)).await?;
+        let ordered = self
+            .record(request_info, |inner, now_ms| {
+                self.launch_now(inner, request_info, body, now_ms)
+            })
+            .await?;
         if let Ok(Ordered { machine, created: true }) = &ordered
             && self.has_fault(CloudFault::SellsDead)
-            && let Some(machine) = self.kill(asked, &machine.id, Kill::Terminates).await?
+            && let Some(machine) = self.kill(request_info, &machine.id, Kill::Terminates).await?
         {
             return Ok(Ok(Ordered { machine, created: true }));
         }
         Ok(ordered)
     }
 
-    fn order_now(
+    fn launch_now(
         &self,
         inner: &mut Inner,
-        asked: &Asked,
+        request_info: &RequestInfo,
         body: &[u8],
         now_ms: u64,
     ) -> (Result<Ordered, Refusal>, Note) {
-        let key = asked.key.clone().unwrap_or_default();
+        let key = request_info.key.clone().unwrap_or_default();
         let result = inner.cloud.order(&key, body, now_ms);
         let was_delayed = inner.delayed.remove(&key).is_some();
         let mut note = Note::default();
@@ -176,16 +181,17 @@ impl CloudState {
         (result, note)
     }
 
-    /// Gives a machine back.
+    /// Terminates a machine.
     pub(super) async fn terminate(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         id: &str,
     ) -> Result<Terminated, AuditLogClosed> {
-        self.record(asked, |inner, now_ms| self.end_now(inner, id, now_ms, false)).await
+        self.record(request_info, |inner, now_ms| self.terminate_now(inner, id, now_ms, false))
+            .await
     }
 
-    fn end_now(
+    fn terminate_now(
         &self,
         inner: &mut Inner,
         id: &str,
@@ -212,17 +218,17 @@ impl CloudState {
         (ended, note)
     }
 
-    /// Kills a machine or its agent. The machine, or `None` if there is none of that id.
+    /// Kills a machine or its agent. Returns the machine, or `None` if the ID is unknown.
     pub(super) async fn kill(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         id: &str,
         kill: Kill,
     ) -> Result<Option<Machine>, AuditLogClosed> {
-        self.record(asked, |inner, now_ms| match kill {
+        self.record(request_info, |inner, now_ms| match kill {
             Kill::Terminates | Kill::Vanishes => {
                 let vanish = kill == Kill::Vanishes;
-                let (ended, note) = self.end_now(inner, id, now_ms, vanish);
+                let (ended, note) = self.terminate_now(inner, id, now_ms, vanish);
                 match ended {
                     Terminated::Now(machine) | Terminated::Before(machine) => (Some(machine), note),
                     Terminated::Unknown => (None, note),
@@ -237,13 +243,14 @@ impl CloudState {
         .await
     }
 
-    /// Boots the agent of a live machine again. The machine, whatever its state, or `None`.
+    /// Restarts the agent if the machine is live. Returns the machine in any state, or `None` if
+    /// the ID is unknown.
     pub(super) async fn revive(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         id: &str,
     ) -> Result<Option<Machine>, AuditLogClosed> {
-        self.record(asked, |inner, now_ms| {
+        self.record(request_info, |inner, now_ms| {
             let machine = inner.cloud.get(id, now_ms);
             let live = machine.as_ref().is_some_and(|machine| machine.state.is_live());
             if live {
@@ -254,13 +261,13 @@ impl CloudState {
         .await
     }
 
-    /// Reads a machine.
+    /// Returns the machine with the given ID.
     pub(super) async fn get(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         id: &str,
     ) -> Result<Option<Machine>, AuditLogClosed> {
-        self.record(asked, |inner, now_ms| {
+        self.record(request_info, |inner, now_ms| {
             let machine = inner.cloud.get(id, now_ms);
             let note = Note {
                 key: machine.as_ref().map(|machine| machine.idempotency_key.clone()),
@@ -271,83 +278,88 @@ impl CloudState {
         .await
     }
 
-    /// Lists machines as they were `ago`.
+    /// Lists machines as they were `ago` in the past.
     pub(super) async fn list(
         &self,
-        asked: &Asked,
+        request_info: &RequestInfo,
         filter: &Filter,
         ago: Duration,
     ) -> Result<Page, AuditLogClosed> {
-        self.record(asked, |inner, now_ms| {
+        self.record(request_info, |inner, now_ms| {
             let page = inner.cloud.list(filter, now_ms.saturating_sub(millis(ago)));
             (page, Note::default())
         })
         .await
     }
 
-    /// What can be rented; a type whose capacity is rented out is not available.
-    pub(super) async fn types(&self, asked: &Asked) -> Result<Vec<InstanceType>, AuditLogClosed> {
-        self.record(asked, |inner, _| (inner.cloud.types(), Note::default())).await
+    /// Returns the instance types. A type with no remaining capacity is marked unavailable.
+    pub(super) async fn types(
+        &self,
+        request_info: &RequestInfo,
+    ) -> Result<Vec<InstanceType>, AuditLogClosed> {
+        self.record(request_info, |inner, _| (inner.cloud.types(), Note::default())).await
     }
 
-    /// Records a request that did nothing.
-    pub(super) async fn note(&self, asked: &Asked) -> Result<(), AuditLogClosed> {
-        self.record(asked, |_, _| ((), Note::default())).await
+    /// Records a request that had no effect.
+    pub(super) async fn note(&self, request_info: &RequestInfo) -> Result<(), AuditLogClosed> {
+        self.record(request_info, |_, _| ((), Note::default())).await
     }
 
-    /// Whether a machine was bought under `key`, or will be: whoever asks again hears of that one.
-    pub(super) fn has_sold(&self, key: &str) -> bool {
+    /// Returns whether `key` already has a machine or a delayed launch. A retry with that key
+    /// returns the same machine.
+    pub(super) fn has_launch_for(&self, key: &str) -> bool {
         let inner = self.lock();
         inner.cloud.knows(key) || inner.delayed.contains_key(key)
     }
 
-    /// The first machine whose id fits.
+    /// Returns the first machine ID that matches the predicate.
     pub(super) fn find(&self, fits: impl Fn(&str) -> bool) -> Option<String> {
         self.lock().cloud.ids().find(|id| fits(id)).map(ToOwned::to_owned)
     }
 
-    /// Whether there is a machine of that id to be seen.
+    /// Returns whether a machine with this ID is visible through the API.
     pub(super) fn shows(&self, id: &str) -> bool {
         self.lock().cloud.get(id, self.clock.wall_ms()).is_some()
     }
 
-    /// Whether the agent of a live machine runs or boots; none: there is no such machine.
+    /// Returns whether the machine's agent is running or booting, or `None` if there is no such
+    /// live machine.
     pub(super) fn is_on(&self, id: &str) -> Option<bool> {
         let machine = self.lock().cloud.get(id, self.clock.wall_ms())?;
         machine.state.is_live().then(|| self.host.is_on(id))
     }
 
-    /// Whether the whole cloud has that fault at present.
+    /// Returns whether the given cloud-wide fault is active.
     pub(super) fn has_fault(&self, fault: CloudFault) -> bool {
         self.lock().cloud.has_fault(fault)
     }
 
-    /// What hits the next request.
-    pub(super) fn meet(&self, operation: Operation) -> Hit {
+    /// Draws the faults to inject into the next request.
+    pub(super) fn next_fault(&self, operation: Operation) -> InjectedFault {
         self.lock().faults.next(operation)
     }
 
-    /// Puts a checked plan in force.
+    /// Activates a validated fault plan.
     pub(super) fn set_faults(&self, plan: FaultPlan) {
         self.lock().faults.set(plan);
     }
 
-    /// The plan in force.
+    /// Returns the active fault plan.
     pub(super) fn faults(&self) -> FaultPlan {
         self.lock().faults.plan().clone()
     }
 
-    /// The ledger's end.
+    /// Returns the audit log writer.
     pub(super) fn writer(&self) -> &AuditLogWriter {
         &self.writer
     }
 
-    /// What waits are measured by.
+    /// Returns the clock used for delays.
     pub(super) fn clock(&self) -> &Clock {
         &self.clock
     }
 
-    /// Pulls every plug, without a word to the ledger: the machines stay rented.
+    /// Stops all agents without writing to the audit log. The machines stay live.
     pub(super) fn power_off_all(&self) {
         self.host.power_off_all();
     }

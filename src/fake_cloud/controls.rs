@@ -5,78 +5,80 @@ use navarch_provider::fake::CloudFault;
 use super::{
     audit_log::AuditLogClosed,
     cloud_state::{CloudState, Kill},
-    inner::Asked,
+    inner::RequestInfo,
 };
 
-/// The levers of a fake cloud that runs in this process: what `/v1/admin` offers, and droughts. They keep nothing
-/// alive: once the cloud has stopped, they answer that its ledger is closed.
+/// Fault injection handle for an in-process fake cloud. It offers the `/v1/admin` operations and
+/// capacity outages. The handle does not keep the cloud alive, and returns `AuditLogClosed` after
+/// the cloud has stopped.
 #[derive(Clone)]
 pub struct Controls {
-    estate: Weak<CloudState>,
+    cloud_state: Weak<CloudState>,
 }
 
 impl Controls {
-    pub(super) fn new(estate: &Arc<CloudState>) -> Self {
-        Self { estate: Arc::downgrade(estate) }
+    pub(super) fn new(cloud_state: &Arc<CloudState>) -> Self {
+        Self { cloud_state: Arc::downgrade(cloud_state) }
     }
 
-    /// Stops a machine's agent; the machine stays rented.
+    /// Stops a machine's agent. The machine keeps running.
     ///
     /// # Errors
     ///
-    /// The ledger cannot be written any more.
+    /// Fails if the audit log is closed.
     pub async fn silence(&self, id: &str) -> Result<(), AuditLogClosed> {
-        self.estate()?.kill(&asked(id), id, Kill::Stays).await.map(drop)
+        self.cloud_state()?.kill(&request_info(id), id, Kill::Stays).await.map(drop)
     }
 
-    /// Makes a machine disappear, and its agent with it.
+    /// Makes a machine disappear and stops its agent.
     ///
     /// # Errors
     ///
-    /// The ledger cannot be written any more.
+    /// Fails if the audit log is closed.
     pub async fn vanish(&self, id: &str) -> Result<(), AuditLogClosed> {
-        self.estate()?.kill(&asked(id), id, Kill::Vanishes).await.map(drop)
+        self.cloud_state()?.kill(&request_info(id), id, Kill::Vanishes).await.map(drop)
     }
 
-    /// Boots the agent of a live machine again where it does not run.
+    /// Restarts the agent of a live machine if it is stopped.
     ///
     /// # Errors
     ///
-    /// The ledger cannot be written any more.
+    /// Fails if the audit log is closed.
     pub async fn revive(&self, id: &str) -> Result<(), AuditLogClosed> {
         if self.is_on(id) == Some(false) {
-            self.estate()?.revive(&asked(id), id).await?;
+            self.cloud_state()?.revive(&request_info(id), id).await?;
         }
         Ok(())
     }
 
-    /// Whether the agent of a live machine runs or boots; none: there is no such machine.
+    /// Returns whether the machine's agent is running or booting, or `None` if there is no such
+    /// live machine.
     pub fn is_on(&self, id: &str) -> Option<bool> {
-        self.estate.upgrade()?.is_on(id)
+        self.cloud_state.upgrade()?.is_on(id)
     }
 
-    /// Begins or ends an outage of capacity, of one instance type or of all: orders are refused. The end of an outage of
-    /// all types ends every other outage.
+    /// Starts or ends a capacity outage for one instance type or for all. Launch requests fail
+    /// during an outage. Ending the outage for all types also ends every per-type outage.
     ///
     /// # Errors
     ///
-    /// The cloud has stopped.
+    /// Fails if the cloud has stopped.
     pub fn set_capacity_outage(
         &self,
         instance_type: Option<&str>,
         dry: bool,
     ) -> Result<(), AuditLogClosed> {
-        self.estate()?.lock().cloud.set_capacity_outage(instance_type, dry);
+        self.cloud_state()?.lock().cloud.set_capacity_outage(instance_type, dry);
         Ok(())
     }
 
-    /// Has a fault of the whole cloud begin or end.
+    /// Sets or clears a cloud-wide fault.
     ///
     /// # Errors
     ///
-    /// The cloud has stopped.
+    /// Fails if the cloud has stopped.
     pub fn set_fault(&self, fault: Option<CloudFault>) -> Result<(), AuditLogClosed> {
-        self.estate()?.lock().cloud.set_fault(fault);
+        self.cloud_state()?.lock().cloud.set_fault(fault);
         Ok(())
     }
 
@@ -94,17 +96,17 @@ impl Controls {
         self.set_capacity_outage(instance_type, dry)
     }
 
-    fn estate(&self) -> Result<Arc<CloudState>, AuditLogClosed> {
-        self.estate.upgrade().ok_or(AuditLogClosed)
+    fn cloud_state(&self) -> Result<Arc<CloudState>, AuditLogClosed> {
+        self.cloud_state.upgrade().ok_or(AuditLogClosed)
     }
 }
 
-/// As the ledger shows it.
-fn asked(id: &str) -> Asked {
-    Asked {
+/// Returns the request metadata that the audit log records for an in-process call.
+fn request_info(id: &str) -> RequestInfo {
+    RequestInfo {
         method: "POST".to_owned(),
         instance_id: Some(id.to_owned()),
         caller: "fake-cloud (controls)".to_owned(),
-        ..Asked::default()
+        ..RequestInfo::default()
     }
 }

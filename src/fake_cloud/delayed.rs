@@ -5,21 +5,22 @@ use navarch_provider::timestamp::millis;
 use super::{
     audit_log::{AuditLogClosed, Change},
     cloud_state::CloudState,
-    inner::{Asked, Delayed, Note},
+    inner::{Delayed, Note, RequestInfo},
 };
 
-/// Delayed orders that wait to take effect; further ones take effect at once.
+/// Maximum number of pending delayed launches. Further launches take effect immediately.
 const DELAYED_LIMIT: usize = 10_000;
 
 impl CloudState {
-    /// Accepts an order that takes effect after `delay`. Whether it was accepted: not if its key is known.
-    pub(super) async fn order_later(
+    /// Accepts a launch request that takes effect after `delay`. Returns `false` if the request
+    /// cannot be delayed, for example because its key is already known.
+    pub(super) async fn launch_later(
         self: &Arc<Self>,
-        asked: &Asked,
+        request_info: &RequestInfo,
         body: &[u8],
         delay: Duration,
     ) -> Result<bool, AuditLogClosed> {
-        let key = asked.key.clone().unwrap_or_default();
+        let key = request_info.key.clone().unwrap_or_default();
         let (Ok(body), false) = (std::str::from_utf8(body), key.is_empty()) else {
             return Ok(false);
         };
@@ -30,7 +31,7 @@ impl CloudState {
                 return Ok(false);
             }
         }
-        self.record(asked, |inner, now_ms| {
+        self.record(request_info, |inner, now_ms| {
             let delayed =
                 Delayed { body: body.to_owned(), due_ms: now_ms.saturating_add(millis(delay)) };
             let note = Note {
@@ -42,7 +43,8 @@ impl CloudState {
                 ..Note::default()
             };
             if inner.cloud.knows(&key) {
-                // Bought meanwhile by another request: there is nothing left to delay.
+                // A concurrent request has already launched the machine, so there is nothing to
+                // delay.
                 return (true, Note::default());
             }
             inner.delayed.insert(key.clone(), delayed.clone());
@@ -52,24 +54,24 @@ impl CloudState {
         .await
     }
 
-    /// Tries a delayed order when it is due, unless it has been settled by then.
+    /// Executes a delayed launch when it is due, unless a retry has executed it by then.
     pub(super) fn schedule(self: &Arc<Self>, key: String, delayed: Delayed, now_ms: u64) {
-        let estate = Arc::clone(self);
+        let cloud_state = Arc::clone(self);
         let wait = Duration::from_millis(delayed.due_ms.saturating_sub(now_ms));
         self.spawner.spawn("delayed-commit", async move {
             tokio::select! {
-                () = estate.clock.sleep(wait) => {}
-                () = estate.stop.cancelled() => return,
+                () = cloud_state.clock.sleep(wait) => {}
+                () = cloud_state.stop.cancelled() => return,
             }
-            let asked = Asked {
+            let request_info = RequestInfo {
                 method: "POST".to_owned(),
                 key: Some(key.clone()),
                 caller: "fake-cloud (delayed commit)".to_owned(),
-                ..Asked::default()
+                ..RequestInfo::default()
             };
-            let waiting = estate.lock().delayed.contains_key(&key);
-            if waiting && estate.order(&asked, delayed.body.as_bytes()).await.is_err() {
-                tracing::error!(key, "a delayed order is lost with the ledger");
+            let waiting = cloud_state.lock().delayed.contains_key(&key);
+            if waiting && cloud_state.order(&request_info, delayed.body.as_bytes()).await.is_err() {
+                tracing::error!(key, "a delayed launch was lost because the ledger is closed");
             }
         });
     }

@@ -2,48 +2,48 @@ use std::{io, path::PathBuf};
 
 use navarch_client::ClientError;
 
-/// Why a fake cloud cannot start, or had to stop.
+/// An error that prevents a fake cloud from starting or forces it to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum FakeCloudError {
     /// The listen address cannot be used.
     #[error("cannot listen on {address}: {source}; choose another address with --listen")]
     Listen {
-        /// As asked for.
+        /// The requested listen address.
         address: String,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// Another fake cloud has the ledger open.
+    /// Another fake cloud has locked the audit log.
     #[error("ledger {} is in use by another fake cloud; stop it, or name another file", path.display())]
     LedgerInUse {
-        /// The file.
+        /// Path of the audit log.
         path: PathBuf,
     },
-    /// The ledger cannot be opened, read or written.
+    /// The audit log cannot be opened, read or written.
     #[error("ledger {}: {source}", path.display())]
     Ledger {
-        /// The file.
+        /// Path of the audit log.
         path: PathBuf,
-        /// Why not.
+        /// The underlying I/O error.
         source: io::Error,
     },
-    /// A line of the ledger, not the last one, cannot be read.
+    /// An audit log line other than the last one is invalid.
     #[error(
         "ledger {}, line {line}: {reason}; the file is damaged: move it away to start with an empty cloud",
         path.display()
     )]
     LedgerDamaged {
-        /// The file.
+        /// Path of the audit log.
         path: PathBuf,
-        /// Counted from 1.
+        /// The 1-based number of the invalid line.
         line: u64,
-        /// What is wrong with it.
+        /// The reason that the line is invalid.
         reason: String,
     },
-    /// The agents' client could not be made.
+    /// The client for the simulated agents could not be created.
     #[error("simulated agents cannot call the replicas: {0}")]
     Agents(#[from] ClientError),
-    /// The storage thread could not be started.
+    /// The audit log's writer thread could not be started.
     #[error("cannot start the ledger's thread: {0}")]
     Thread(io::Error),
 }

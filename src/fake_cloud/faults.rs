@@ -1,40 +1,41 @@
-//! What goes wrong, how often: decided by the plan's seed and the number of the request since the plan was
-//! set, so that the same requests in the same order meet the same faults.
+//! Fault injection for the fake cloud. Faults depend only on the plan's seed and on the number of
+//! requests since the plan was set, so the same request sequence always gets the same faults.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Faults in one plan.
+/// Maximum number of faults in a plan.
 const FAULT_LIMIT: usize = 32;
 
-/// Longest `delay_ms`.
+/// Maximum value of `delay_ms`.
 const DELAY_LIMIT_MS: u64 = 600_000;
 
-/// How far back a stale list looks at most.
+/// Maximum age of the data in a stale listing.
 pub const STALE_LIMIT: Duration = Duration::from_secs(60);
 
-/// What `PUT /v1/faults` sets. An empty list clears.
+/// The body of `PUT /v1/faults`. An empty list clears all faults.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FaultPlan {
-    /// Decides which requests are hit.
+    /// The seed that determines which requests get faults.
     #[serde(default)]
     pub seed: u64,
-    /// Each is drawn for on its own; of several that hit, all `slow` ones and the first other one count.
+    /// The faults to inject, each drawn independently. If several hit one request, all `slow`
+    /// faults and the first other fault apply.
     pub faults: Vec<Fault>,
 }
 
-/// One fault.
+/// One entry of a fault plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
-    /// What goes wrong.
+    /// The kind of fault to inject.
     pub kind: FaultKind,
-    /// The share of the requests it can apply to, 0 to 1.
+    /// The fraction of applicable requests that get the fault, from 0 to 1.
     #[serde(default = "always")]
     pub rate: f64,
-    /// How long, in milliseconds; what it is that takes so long depends on the kind.
+    /// A delay in milliseconds, whose meaning depends on the fault kind.
     #[serde(default)]
     pub delay_ms: u64,
 }
@@ -43,34 +44,35 @@ fn always() -> f64 {
     1.0
 }
 
-/// What can go wrong.
+/// A kind of fault that can be injected into a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
-    /// A purchase or termination takes effect; after `delay_ms` the connection is closed without an answer.
+    /// A launch or termination takes effect, and after `delay_ms` the connection is closed without
+    /// a response.
     SuccessThenTimeout,
-    /// A purchase is answered 500 and takes effect `delay_ms` later, unless its key is asked again before:
-    /// that settles it at once.
+    /// A launch returns 500 but takes effect `delay_ms` later. An earlier retry with the same key
+    /// makes it take effect immediately.
     DelayedCommit,
-    /// 429; `retry-after` is `delay_ms` in whole seconds, at least 1.
+    /// Returns 429, with `retry-after` set to `delay_ms` in whole seconds (at least 1).
     RateLimited,
-    /// 500 without effect.
+    /// Returns 500 without executing the request.
     ErrorBefore,
-    /// 500 after the effect.
+    /// Executes the request and then returns 500.
     ErrorAfter,
-    /// A purchase is refused with `insufficient_capacity`, unless its key has bought a machine before.
+    /// A launch fails with `insufficient_capacity`, unless its key already has a machine.
     NoCapacity,
-    /// A listing shows the machines of `delay_ms` ago, at most 60 s.
+    /// A listing shows the state from `delay_ms` ago, at most 60 s.
     StaleList,
-    /// A machine that is there is answered 404, to `GET` and to `DELETE`.
+    /// `GET` and `DELETE` return 404 for a machine that exists.
     #[serde(rename = "spurious_404")]
     Spurious404,
-    /// Everything takes `delay_ms` longer.
+    /// The request takes `delay_ms` longer.
     Slow,
 }
 
 impl FaultKind {
-    /// Every kind.
+    /// All fault kinds.
     pub const ALL: [Self; 9] = [
         Self::SuccessThenTimeout,
         Self::DelayedCommit,
@@ -83,7 +85,7 @@ impl FaultKind {
         Self::Slow,
     ];
 
-    /// Whether it can hit a request of that kind.
+    /// Returns whether this fault can be injected into the given operation.
     pub fn applies_to(self, operation: Operation) -> bool {
         match self {
             Self::SuccessThenTimeout => {
@@ -97,7 +99,7 @@ impl FaultKind {
     }
 }
 
-/// The protocol's requests.
+/// The operations of the HTTP provider protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Operation {
     /// `POST /v1/instances`.
@@ -112,47 +114,47 @@ pub enum Operation {
     Types,
 }
 
-/// Why a plan is not taken.
+/// The reason that a fault plan is invalid.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum PlanRefused {
-    /// A rate outside 0..=1.
+pub enum InvalidFaultPlan {
+    /// A rate is outside `0..=1`.
     #[error("rate is {0}; it must lie between 0 and 1")]
     Rate(f64),
-    /// A delay over the limit.
+    /// A delay exceeds the limit.
     #[error("delay_ms is {0}; the limit is {DELAY_LIMIT_MS}")]
     Delay(u64),
-    /// Too many faults.
+    /// The plan has too many faults.
     #[error("{0} faults; the limit is {FAULT_LIMIT}")]
     TooMany(usize),
 }
 
 impl FaultPlan {
-    /// Checks the numbers.
+    /// Validates the plan's size, rates and delays.
     ///
     /// # Errors
     ///
-    /// The first that is out of its range.
-    pub fn check(&self) -> Result<(), PlanRefused> {
+    /// Returns the first value that is out of range.
+    pub fn check(&self) -> Result<(), InvalidFaultPlan> {
         if self.faults.len() > FAULT_LIMIT {
-            return Err(PlanRefused::TooMany(self.faults.len()));
+            return Err(InvalidFaultPlan::TooMany(self.faults.len()));
         }
         for fault in &self.faults {
             if !(0.0..=1.0).contains(&fault.rate) {
-                return Err(PlanRefused::Rate(fault.rate));
+                return Err(InvalidFaultPlan::Rate(fault.rate));
             }
             if fault.delay_ms > DELAY_LIMIT_MS {
-                return Err(PlanRefused::Delay(fault.delay_ms));
+                return Err(InvalidFaultPlan::Delay(fault.delay_ms));
             }
         }
         Ok(())
     }
 
-    /// What hits the request with the number `request`.
-    fn draw(&self, request: u64, operation: Operation) -> Hit {
-        let mut hit = Hit::default();
-        for (place, fault) in (0_u64..).zip(&self.faults) {
+    /// Returns the faults for the request with sequence number `request`.
+    fn draw(&self, request: u64, operation: Operation) -> InjectedFault {
+        let mut hit = InjectedFault::default();
+        for (index, fault) in (0_u64..).zip(&self.faults) {
             let applies = fault.kind.applies_to(operation);
-            if !applies || chance(self.seed, request, place) >= fault.rate {
+            if !applies || chance(self.seed, request, index) >= fault.rate {
                 continue;
             }
             let delay = Duration::from_millis(fault.delay_ms);
@@ -166,11 +168,12 @@ impl FaultPlan {
     }
 }
 
-/// A number in 0..1 that looks random and depends on nothing but the arguments, on any version of anything.
+/// Returns a pseudorandom number in `0..1` that depends only on the arguments and is stable across
+/// versions.
 #[allow(clippy::cast_precision_loss, reason = "53 bits fit a double without loss")]
-fn chance(seed: u64, request: u64, place: u64) -> f64 {
+fn chance(seed: u64, request: u64, index: u64) -> f64 {
     let mut hasher = blake3::Hasher::new();
-    for part in [seed, request, place] {
+    for part in [seed, request, index] {
         hasher.update(&part.to_le_bytes());
     }
     let mut bytes = [0; 8];
@@ -178,23 +181,23 @@ fn chance(seed: u64, request: u64, place: u64) -> f64 {
     (u64::from_le_bytes(bytes) >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-/// What hits one request.
+/// The faults injected into one request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Hit {
-    /// How much longer it takes.
+pub struct InjectedFault {
+    /// The total added latency.
     pub slow: Duration,
-    /// What else goes wrong, and its delay.
+    /// The fault other than `slow`, if any, with its delay.
     pub fault: Option<(FaultKind, Duration)>,
 }
 
-impl Hit {
-    /// The delay of the fault of that kind, if that is what hits.
+impl InjectedFault {
+    /// Returns the fault's delay if the injected fault is of the given kind.
     pub fn of(&self, kind: FaultKind) -> Option<Duration> {
         self.fault.filter(|(hit, _)| *hit == kind).map(|(_, delay)| delay)
     }
 }
 
-/// The plan in force.
+/// The active fault plan and its request counter.
 #[derive(Debug, Default)]
 pub struct Faults {
     plan: FaultPlan,
@@ -202,24 +205,32 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Puts `plan` in force; requests are counted from 0 again.
+    /// Activates `plan` and resets the request counter.
     pub fn set(&mut self, plan: FaultPlan) {
         self.plan = plan;
         self.requests = 0;
     }
 
-    /// The plan in force.
+    /// Returns the active plan.
     pub fn plan(&self) -> &FaultPlan {
         &self.plan
     }
 
-    /// What hits the next request.
-    pub fn next(&mut self, operation: Operation) -> Hit {
+    /// Draws the faults to inject into the next request.
+    pub fn next(&mut self, operation: Operation) -> InjectedFault {
         let request = self.requests;
         self.requests += 1;
         self.plan.draw(request, operation)
     }
 }
+
+/// The old name of [`InjectedFault`].
+#[deprecated(since = "0.3.0", note = "renamed to `InjectedFault`")]
+pub type Hit = InjectedFault;
+
+/// The old name of [`InvalidFaultPlan`].
+#[deprecated(since = "0.3.0", note = "renamed to `InvalidFaultPlan`")]
+pub type PlanRefused = InvalidFaultPlan;
 
 #[cfg(test)]
 mod tests {
@@ -238,23 +249,21 @@ mod tests {
         }
     }
 
-    fn run(seed: u64, rate: f64) -> Vec<Hit> {
+    fn run(seed: u64, rate: f64) -> Vec<InjectedFault> {
         let mut faults = Faults::default();
         faults.set(plan(seed, rate));
         (0..1_000).map(|request| faults.next(OPERATIONS[request % OPERATIONS.len()])).collect()
     }
 
-    /// Without it a failing seed could not be run again.
     #[test]
-    fn a_seed_decides() {
+    fn injected_faults_are_determined_by_the_seed() {
         assert_eq!(run(1, 0.2), run(1, 0.2));
         assert_ne!(run(1, 0.2), run(2, 0.2));
-        assert!(run(1, 0.0).iter().all(|hit| *hit == Hit::default()));
+        assert!(run(1, 0.0).iter().all(|hit| *hit == InjectedFault::default()));
     }
 
-    /// Without it a rate would be something else than a share.
     #[test]
-    fn rates_are_shares() {
+    fn fault_rate_is_the_fraction_of_affected_requests() {
         let faults = vec![Fault { kind: FaultKind::Slow, rate: 0.2, delay_ms: 1 }];
         let plan = FaultPlan { seed: 7, faults };
         let hits = (0..10_000)
@@ -263,9 +272,8 @@ mod tests {
         assert!((1_800..2_200).contains(&hits), "{hits}");
     }
 
-    /// Without it a plan with a slip of the pen would silently do something else.
     #[test]
-    fn plans_are_checked() {
+    fn invalid_fault_plans_are_rejected() {
         let parse = |text| serde_json::from_str::<FaultPlan>(text);
         assert_eq!(parse(r#"{"faults":[]}"#).unwrap(), FaultPlan::default());
         for text in [
@@ -275,14 +283,13 @@ mod tests {
         ] {
             assert!(parse(text).is_err(), "{text}");
         }
-        assert!(matches!(plan(0, 1.1).check(), Err(PlanRefused::Rate(_))));
-        assert!(matches!(plan(0, f64::NAN).check(), Err(PlanRefused::Rate(_))));
+        assert!(matches!(plan(0, 1.1).check(), Err(InvalidFaultPlan::Rate(_))));
+        assert!(matches!(plan(0, f64::NAN).check(), Err(InvalidFaultPlan::Rate(_))));
         assert_eq!(plan(0, 1.0).check(), Ok(()));
     }
 
-    /// Without it the names on the wire could drift from the contract's.
     #[test]
-    fn kinds_have_the_contracts_names() {
+    fn fault_kinds_serialize_to_documented_names() {
         let names: Vec<String> = FaultKind::ALL
             .into_iter()
             .map(|kind| serde_json::to_value(kind).unwrap().as_str().unwrap().to_owned())

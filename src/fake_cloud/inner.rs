@@ -8,9 +8,9 @@ use super::{
     faults::Faults,
 };
 
-/// Who asked, and for what, as the ledger shows it.
+/// The request metadata that is recorded in the audit log.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Asked {
+pub(super) struct RequestInfo {
     pub(super) method: String,
     pub(super) session: Option<u64>,
     pub(super) key: Option<String>,
@@ -18,26 +18,26 @@ pub(super) struct Asked {
     pub(super) caller: String,
 }
 
-/// What changes together, behind the estate's lock.
+/// The mutable state behind the lock in `CloudState`.
 pub(super) struct Inner {
     pub(super) cloud: SimulatedCloud,
     pub(super) faults: Faults,
-    /// Number of the last line.
+    /// Sequence number of the last audit log entry.
     seq: u64,
-    /// Time of the last line; the ledger's times never go back.
+    /// Time of the last audit log entry. Audit log times never decrease.
     pub(super) at_ms: u64,
-    /// Delayed orders by idempotency key.
+    /// Delayed launches by idempotency key.
     pub(super) delayed: BTreeMap<String, Delayed>,
 }
 
-/// An order that has been accepted and takes effect later.
+/// A launch request that was accepted and takes effect later.
 #[derive(Clone)]
 pub(super) struct Delayed {
     pub(super) body: String,
     pub(super) due_ms: u64,
 }
 
-/// What one line says besides who asked.
+/// The outcome of a request, as recorded in its audit log entry.
 #[derive(Default)]
 pub(super) struct Note {
     pub(super) key: Option<String>,
@@ -57,31 +57,31 @@ impl Inner {
         }
     }
 
-    /// Moves to the present, and answers it.
+    /// Advances the state's time to the clock's time and returns it.
     pub(super) fn advance(&mut self, clock: &Clock) -> u64 {
         self.at_ms = self.at_ms.max(clock.wall_ms());
         self.at_ms
     }
 
-    pub(super) fn line(&mut self, asked: &Asked, note: Note) -> Line {
+    pub(super) fn line(&mut self, request_info: &RequestInfo, note: Note) -> Line {
         self.seq += 1;
         Line {
             entry: AuditLogEntry {
                 seq: self.seq,
                 at_ms: self.at_ms,
-                method: asked.method.clone(),
-                session: asked.session,
-                idempotency_key: note.key.or_else(|| asked.key.clone()),
-                instance_id: note.instance_id.or_else(|| asked.instance_id.clone()),
+                method: request_info.method.clone(),
+                session: request_info.session,
+                idempotency_key: note.key.or_else(|| request_info.key.clone()),
+                instance_id: note.instance_id.or_else(|| request_info.instance_id.clone()),
                 effect: note.effect,
                 live_by_pool: self.cloud.live_by_pool().clone(),
-                caller: asked.caller.clone(),
+                caller: request_info.caller.clone(),
             },
             change: note.change,
         }
     }
 
-    /// Does again what a line says was done.
+    /// Reapplies the change recorded in an audit log line.
     pub(super) fn replay(&mut self, line: Line, silent: &mut HashSet<String>) {
         self.seq = line.entry.seq;
         self.at_ms = self.at_ms.max(line.entry.at_ms);
@@ -114,7 +114,8 @@ impl Inner {
     }
 }
 
-/// The note of an agent that was switched, if it was.
+/// Returns the audit log outcome for starting or stopping an agent. It records a change only if
+/// `changed` is set.
 pub(super) fn agent_note(id: &str, changed: bool, on: bool) -> Note {
     Note { change: changed.then(|| Change::Agent { id: id.to_owned(), on }), ..Note::default() }
 }

@@ -1,33 +1,34 @@
-//! A cloud to try things on: the HTTP provider protocol with a ledger, faults and simulated agents
-//! (`navarch fake-cloud`). Its ledger is the ground truth of what was bought and given back; it survives
-//! whatever happens to the control plane, and the fake cloud's own restarts.
+//! A fake cloud for testing (`navarch fake-cloud`). It implements the HTTP provider protocol, with
+//! fault injection, simulated agents and an audit log (`--ledger`). The audit log is the source of
+//! truth for launches and terminations. It survives control plane failures and restarts of the fake
+//! cloud.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`serve`], [`FakeCloud`] (`service.rs`) | the whole of it, started and stopped |
-//! | [`FakeCloudOptions`] (`options.rs`), [`FakeCloudError`] (`error.rs`) | what it takes to start, and why it does not |
-//! | [`Controls`] (`controls.rs`), [`Watcher`] (`watcher.rs`) | for a program that runs a fake cloud in its own process: levers, and news of machines |
-//! | `estate.rs`, `delayed.rs`, `inner.rs` | the machines, the ledger and the faults as one: every effect is on disk before it is told of |
-//! | [`ledger`] | the file: lines, writer, replay |
-//! | [`faults`] | what goes wrong, how often, decided by seed and request number |
-//! | `http/` | the protocol's handlers, the listener |
-//! | [`Dialect`] (`dialects/`) | the languages of other clouds |
-//! | [`agents`] | thousands of light agents in one task |
+//! | [`serve`], [`FakeCloud`] (`service.rs`) | starts and stops the service |
+//! | [`FakeCloudOptions`] (`options.rs`), [`FakeCloudError`] (`error.rs`) | startup options and errors |
+//! | [`Controls`] (`controls.rs`), [`Watcher`] (`watcher.rs`) | fault injection and change notifications for in-process use |
+//! | `cloud_state.rs`, `delayed.rs`, `inner.rs` | machine state; every change is on disk before the response is sent |
+//! | [`audit_log`] | the audit log's format, writer and replay |
+//! | [`faults`] | fault plans, deterministic by seed and request number |
+//! | `http/` | the protocol handlers and the listener |
+//! | [`Dialect`] (`dialects/`) | emulation of other clouds' APIs |
+//! | [`agents`] | thousands of lightweight agents in one task |
 //!
-//! # Beyond the protocol
+//! # Endpoints outside the provider protocol
 //!
-//! | request | answer |
+//! | request | response |
 //! |---|---|
 //! | `GET /v1/ledger` | JSON lines, see [`audit_log::AuditLogEntry`] |
-//! | `PUT /v1/faults`, `GET /v1/faults` | sets and shows the faults, see [`faults::FaultPlan`] |
-//! | `PUT /v1/admin/cloud-fault` | a fault of the whole cloud begins: `{"kind": K}`, K a [`CloudFault`](navarch_provider::fake::CloudFault) such as `never-boots`; without `kind` it ends. It is forgotten when the cloud restarts |
-//! | `POST /v1/admin/instances/{id}/kill` | pulls the plug of a machine's agent. Body, optional: `{"machine": M}`, M one of `stays` (the default: rented, silent), `terminates` (the cloud takes it back, as with a spot machine), `vanishes` (no longer listed, 404 by id). 200 with the machine, or 404 |
-//! | `POST /v1/admin/instances/{id}/revive` | boots an agent again. 200 with the machine, 404, or 409 if it is not live |
-//! | `GET /v1/admin/receipts` | JSON lines, one a node command that a simulated agent got: see [`agents::Receipt`] |
-//! | `GET /v1/admin/beats` | JSON lines, one a node of a simulated agent: `node_id`, and `stretches`, each an [`agents::Stretch`] |
+//! | `PUT /v1/faults`, `GET /v1/faults` | sets or returns the fault plan, see [`faults::FaultPlan`] |
+//! | `PUT /v1/admin/cloud-fault` | sets a cloud-wide fault: `{"kind": K}`, where K is a [`CloudFault`](navarch_provider::fake::CloudFault) such as `never-boots`. Omit `kind` to clear it. A restart also clears it |
+//! | `POST /v1/admin/instances/{id}/kill` | stops a machine's agent. Optional body: `{"machine": M}`, where M is `stays` (the default: the machine keeps running), `terminates` (the cloud reclaims it, like a spot instance) or `vanishes` (no longer listed, 404 by ID). Returns 200 with the machine, or 404 |
+//! | `POST /v1/admin/instances/{id}/revive` | restarts an agent. Returns 200 with the machine, 404, or 409 if the machine is not live |
+//! | `GET /v1/admin/receipts` | JSON lines, one per node command that a simulated agent received, see [`agents::Receipt`] |
+//! | `GET /v1/admin/beats` | JSON lines, one per simulated node: `node_id` and `stretches`, a list of [`agents::HeartbeatPeriod`] |
 //!
-//! Faults, ledger and admin requests are not subject to faults; only kills enter the ledger. With a token set,
-//! every request needs it.
+//! Faults are never injected into these endpoints, and only kills and revivals are written to the
+//! audit log. If a token is configured, every request needs it.
 
 pub mod agents;
 pub mod audit_log;

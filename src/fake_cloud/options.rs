@@ -5,25 +5,27 @@ use secrecy::SecretString;
 
 use super::{agents::AgentOptions, watcher::Watcher};
 
-/// What it takes to start a fake cloud.
+/// Options for starting a fake cloud.
 #[derive(Clone, Debug)]
 pub struct FakeCloudOptions {
-    /// `host:port`; port 0 takes a free one.
+    /// The listen address, as `host:port`. Port 0 selects a free port.
     pub listen: String,
-    /// The ledger; created if it is not there, continued if it is.
+    /// Path of the audit log. A missing file is created, and an existing file is replayed and
+    /// appended to.
     pub ledger: PathBuf,
-    /// What callers must present as `authorization: Bearer <token>`; none: nothing is asked of them.
+    /// The token that callers must send as `authorization: Bearer <token>`. `None` disables
+    /// authentication.
     pub token: Option<SecretString>,
-    /// How its machines behave.
+    /// Boot delays, capacity and other machine settings.
     pub cloud: CloudOptions,
-    /// What runs on the machines; none: nothing.
+    /// Options for the simulated agents. With `None`, machines run no agents.
     pub agents: Option<AgentOptions>,
-    /// Who is told of changes of the machines.
+    /// An observer that is notified of every machine change.
     pub watcher: Option<Arc<dyn Watcher>>,
 }
 
 impl FakeCloudOptions {
-    /// An open cloud at `listen` without agents.
+    /// Returns options for an unauthenticated cloud at `listen` without agents.
     pub fn new(listen: impl Into<String>, ledger: impl Into<PathBuf>) -> Self {
         Self {
             listen: listen.into(),

@@ -1,7 +1,7 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use navarch_host::{Clock, Spawner};
-use navarch_provider::fake::{AgentBooter, NoAgents};
+use navarch_provider::fake::{AgentLauncher, NoAgents};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -12,24 +12,25 @@ use super::{
     http::{Listener, Service, router},
 };
 
-/// How long a stop waits for the ledger's thread to end, so that the file is free for the next one.
+/// How long shutdown waits for the audit log thread to exit and release the file lock.
 const CLOSE_LIMIT: Duration = Duration::from_secs(5);
 
-/// A fake cloud that has its ledger and its address, and is ready to serve.
+/// A fake cloud that has opened its audit log and bound its address, and is ready to serve.
 pub struct FakeCloud {
     listener: Listener,
     service: Service,
     clock: Clock,
     spawner: Arc<dyn Spawner>,
-    /// Ends everything that it has started.
+    /// Stops all of the cloud's background tasks.
     stop: CancellationToken,
 }
 
-/// Runs a fake cloud until `stop`: what `navarch fake-cloud` does.
+/// Runs a fake cloud until `stop` is canceled. This implements `navarch fake-cloud`.
 ///
 /// # Errors
 ///
-/// It cannot start, or its ledger cannot be written any more: a ledger that lies is worse than none.
+/// Fails if the cloud cannot start. Also fails if a write to the audit log fails, because an
+/// incomplete audit log would be misleading.
 pub async fn serve(
     options: FakeCloudOptions,
     clock: Clock,
@@ -42,11 +43,13 @@ pub async fn serve(
 }
 
 impl FakeCloud {
-    /// Opens the ledger, boots what was on, and listens; requests wait until [`FakeCloud::run`].
+    /// Opens the audit log, restarts the agents that were running and binds the listener. Requests
+    /// wait until [`FakeCloud::run`] is called.
     ///
     /// # Errors
     ///
-    /// The address or the ledger cannot be used, or the agents' replicas make no sense.
+    /// Fails if the address or the audit log cannot be used, or the agents' replica addresses are
+    /// invalid.
     pub async fn start(
         options: FakeCloudOptions,
         clock: Clock,
@@ -55,11 +58,11 @@ impl FakeCloud {
         Self::start_as(Dialect::Http, options, clock, spawner).await
     }
 
-    /// The same in the language of another cloud.
+    /// Like `start`, but emulates the API of another cloud.
     ///
     /// # Errors
     ///
-    /// As for [`FakeCloud::start`].
+    /// Same as [`FakeCloud::start`].
     pub async fn start_as(
         dialect: Dialect,
         options: FakeCloudOptions,
@@ -71,7 +74,7 @@ impl FakeCloud {
         let receipts = Arc::new(Receipts::default());
         let beats = options.agents.as_ref().map(|agents| Arc::clone(&agents.beats));
         let mut credentials = Credentials::default();
-        let booter: Arc<dyn AgentBooter> = match &options.agents {
+        let booter: Arc<dyn AgentLauncher> = match &options.agents {
             Some(agents) => {
                 let agents = SimulatedAgents::start(
                     agents.clone(),
@@ -85,7 +88,7 @@ impl FakeCloud {
             }
             None => Arc::new(NoAgents),
         };
-        let estate = CloudState::open(
+        let cloud_state = CloudState::open(
             (&options, dialect.ids()),
             clock.clone(),
             Arc::clone(&spawner),
@@ -93,33 +96,34 @@ impl FakeCloud {
             stop.clone(),
         )?;
         let beats = beats.unwrap_or_default();
-        let service = Service { estate, receipts, beats, token: options.token, dialect };
+        let service = Service { cloud_state, receipts, beats, token: options.token, dialect };
         Ok(Self { listener, service, clock, spawner, stop })
     }
 
-    /// Where it listens.
+    /// Returns the address that the cloud listens on.
     pub fn address(&self) -> SocketAddr {
         self.listener.address()
     }
 
-    /// Has all machines that are bought from now on be at `host`, where SSH listens on `port`.
+    /// Sets the host and SSH port reported for machines launched after this call.
     pub fn set_ssh(&self, host: &str, port: u16) {
-        self.service.estate.lock().cloud.set_ssh(host, port);
+        self.service.cloud_state.lock().cloud.set_ssh(host, port);
     }
 
-    /// Its levers.
+    /// Returns the handle for injecting faults.
     pub fn controls(&self) -> Controls {
-        Controls::new(&self.service.estate)
+        Controls::new(&self.service.cloud_state)
     }
 
-    /// Serves until `stop`. Its machines stay rented, and boot again when the ledger is opened next.
+    /// Serves requests until `stop` is canceled. Machines stay live, and their agents restart when
+    /// the audit log is next opened.
     ///
     /// # Errors
     ///
-    /// The ledger cannot be written any more.
+    /// Fails if a write to the audit log fails.
     pub async fn run(self, stop: CancellationToken) -> Result<(), FakeCloudError> {
-        let writer = self.service.estate.writer().clone();
-        let estate = Arc::clone(&self.service.estate);
+        let writer = self.service.cloud_state.writer().clone();
+        let cloud_state = Arc::clone(&self.service.cloud_state);
         let router = router(self.service);
         let serving = self.listener.serve(
             router,
@@ -136,8 +140,8 @@ impl FakeCloud {
             result
         };
         let (result, ()) = tokio::join!(ended, serving);
-        estate.power_off_all();
-        drop(estate);
+        cloud_state.power_off_all();
+        drop(cloud_state);
         if self.clock.timeout(CLOSE_LIMIT, writer.closed()).await.is_err() {
             tracing::warn!("the ledger's thread has not ended yet");
         }

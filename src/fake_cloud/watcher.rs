@@ -2,8 +2,10 @@ use std::fmt;
 
 use super::audit_log::Change;
 
-/// Is told of every change of a fake cloud's machines, in order and before whoever asked for it.
+/// Observes every change to a fake cloud's machines. Changes are delivered in order, before the
+/// response to the request that caused them.
 pub trait Watcher: fmt::Debug + Send + Sync {
-    /// A machine was bought, given back or taken away; the time in milliseconds since the Unix epoch.
+    /// Called when a machine is launched, terminated or otherwise changed. `at_ms` is in
+    /// milliseconds since the Unix epoch.
     fn changed(&self, change: &Change, at_ms: u64);
 }

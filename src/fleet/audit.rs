@@ -1,4 +1,4 @@
-//! What people and programs did, apart from the journal: what thousands of nodes report displaces none of it.
+//! The audit log. It is separate from the event log so that node events cannot evict audit events.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use crate::{
     limits::{MAX_AUDITED, MAX_AUDITED_BYTES},
 };
 
-/// Who is neither a person nor a program of theirs.
-const PARTS_OF_NAVARCH: [&str; 4] = ["agent", "agent:", "controller:", "replica:"];
+/// Actors that belong to Navarch and are not audited. An entry that ends in `:` is a prefix.
+const INTERNAL_ACTORS: [&str; 4] = ["agent", "agent:", "controller:", "replica:"];
 
-/// The last events of people and programs, in order; the oldest make room for the newest.
+/// Recent events caused by API clients, in order. The oldest are evicted first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Audit {
     events: Vector<Arc<FleetEvent>>,
@@ -22,7 +22,7 @@ pub(crate) struct Audit {
 }
 
 impl Audit {
-    /// Keeps an event that the journal has taken, if a person or a program caused it.
+    /// Stores an event from the event log if an API client caused it.
     pub(crate) fn add(&mut self, event: &Arc<FleetEvent>) {
         if !is_audited(event) {
             return;
@@ -37,36 +37,36 @@ impl Audit {
         }
     }
 
-    /// Takes what the journal has.
+    /// Seeds the audit log from the event log.
     pub(crate) fn begin(&mut self, journal: &Journal) {
         journal.iter().for_each(|event| self.add(event));
     }
 
-    /// The events after an index that are still kept.
+    /// Returns the retained audit events after `index`.
     pub(crate) fn since(&self, index: u64) -> impl Iterator<Item = &Arc<FleetEvent>> {
         let start = match self.events.binary_search_by_key(&index, |event| event.index) {
-            Ok(place) => place + 1,
-            Err(place) => place,
+            Ok(position) => position + 1,
+            Err(position) => position,
         };
         self.events.focus().narrow(start..self.events.len()).into_iter()
     }
 
-    /// Those that the journal does not have any more.
+    /// Returns the audit events before `first_index`, which the event log has already evicted.
     pub(crate) fn before(&self, first_index: u64) -> impl Iterator<Item = &Arc<FleetEvent>> {
         self.events.iter().take_while(move |event| event.index < first_index)
     }
 
-    /// The index of the last one.
+    /// Returns the index of the newest audit event.
     pub(crate) fn last_index(&self) -> Option<u64> {
         self.events.last().map(|event| event.index)
     }
 }
 
-/// Whether a person or a program caused it, be it in vain.
+/// Returns whether an API client caused the event. Rejected calls count too.
 pub fn is_audited(event: &FleetEvent) -> bool {
     let is_part = |part: &str| match part.ends_with(':') {
         true => event.actor.starts_with(part),
         false => event.actor == part,
     };
-    event.kind == EventKind::CallsRefused.as_str() || !PARTS_OF_NAVARCH.into_iter().any(is_part)
+    event.kind == EventKind::CallsRefused.as_str() || !INTERNAL_ACTORS.into_iter().any(is_part)
 }

@@ -1,4 +1,4 @@
-//! What the breakers stop, and how they are shown.
+//! Queries for the breakers that block an operation, and the API form of a breaker.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::{
 };
 
 impl FleetState {
-    /// A breaker's record; none: it is closed and always was.
+    /// Returns a breaker's record. A breaker without a record is closed.
     pub fn breaker(&self, key: &BreakerKey) -> Option<&Arc<Breaker>> {
         self.breakers.get(key)
     }
@@ -21,7 +21,7 @@ impl FleetState {
         self.breakers.iter()
     }
 
-    /// Those that are open or overridden.
+    /// Returns the breakers that are open or overridden.
     pub fn breakers_to_show(&self, now: LogTime) -> impl Iterator<Item = BreakerInfo> {
         let shown = self
             .breakers
@@ -30,12 +30,12 @@ impl FleetState {
         shown.map(move |(key, _)| self.breaker_info(key, now))
     }
 
-    /// Every zone that a node is in, with the number of its nodes.
+    /// Returns every zone that has nodes, with its node count.
     pub fn zones(&self) -> impl Iterator<Item = (&Zone, usize)> {
         self.nodes.zones()
     }
 
-    /// The open breaker that stops the loss and the replacement of a node: the widest one.
+    /// Returns the widest open breaker that blocks declaring the node lost or replacing it.
     pub fn stopped_by(&self, node: &Node, now: LogTime) -> Option<(BreakerKey, &Arc<Breaker>)> {
         if self.breakers.is_empty() {
             return None;
@@ -46,7 +46,8 @@ impl FleetState {
         self.first_open(keys, now)
     }
 
-    /// The same for the replacement of a machine, whose node may not have registered.
+    /// Returns the open breaker that blocks replacing an instance, even if its node has not
+    /// registered.
     pub fn instance_stopped_by(
         &self,
         instance: &Instance,
@@ -61,7 +62,7 @@ impl FleetState {
         self.pool_stopped_by(instance.pool.as_str(), now)
     }
 
-    /// The open breaker that keeps a pool from growing.
+    /// Returns the open breaker that blocks a pool from scaling up.
     pub fn pool_stopped_by(&self, pool: &str, now: LogTime) -> Option<(BreakerKey, &Arc<Breaker>)> {
         self.first_open([BreakerKey::fleet(), BreakerKey::pool(pool)], now)
     }
@@ -77,12 +78,12 @@ impl FleetState {
         })
     }
 
-    /// Whether there is such a group: the fleet, a pool that is configured or that nodes name, a zone of nodes.
+    /// Returns whether `key` has a record or names the fleet, a known pool, or a zone with nodes.
     pub fn has_breaker(&self, key: &BreakerKey) -> bool {
         self.breakers.contains_key(key) || self.group_size(key).is_some()
     }
 
-    /// Every breaker that there could be: the fleet's, then those of pools, then those of zones.
+    /// Returns the keys of all possible breakers: the fleet first, then pools, then zones.
     pub fn all_breakers(&self) -> Vec<BreakerKey> {
         let pools = self.pools.keys().map(|name| BreakerKey::pool(name.as_str()));
         let strays = self.nodes.pools().map(BreakerKey::pool);
@@ -95,7 +96,7 @@ impl FleetState {
         all
     }
 
-    /// The registered nodes of a group; none: there is no such group.
+    /// Returns the number of registered nodes in a breaker's scope, or `None` for an unknown scope.
     fn group_size(&self, key: &BreakerKey) -> Option<usize> {
         match key.scope {
             BreakerScope::Fleet => key.name.is_empty().then(|| self.nodes.len()),
@@ -111,7 +112,7 @@ impl FleetState {
         }
     }
 
-    /// A breaker as clients see it.
+    /// Returns the API form of a breaker.
     pub fn breaker_info(&self, key: &BreakerKey, now: LogTime) -> BreakerInfo {
         let none = Breaker::default();
         let breaker = self.breakers.get(key).map_or(&none, |breaker| breaker);
@@ -131,7 +132,7 @@ impl FleetState {
             size: counts.size,
             calm_since: calm_since.map(LogTime::to_timestamp),
             closes_at: calm_since.map(|at| at.plus_ms(window_ms).to_timestamp()),
-            r#override: forced.map_or("", word_of).to_owned(),
+            r#override: forced.map_or("", override_name).to_owned(),
             override_since: forced.map(|forced| forced.at.to_timestamp()),
             override_until: forced.map(|forced| forced.until.to_timestamp()),
             override_reason: forced.map(|forced| forced.reason.to_string()).unwrap_or_default(),
@@ -141,6 +142,6 @@ impl FleetState {
     }
 }
 
-fn word_of(forced: &crate::model::BreakerOverride) -> &'static str {
+fn override_name(forced: &crate::model::BreakerOverride) -> &'static str {
     if forced.open { "open" } else { "closed" }
 }

@@ -1,11 +1,11 @@
-//! The parts of the applied configuration.
+//! Accessors for the applied configuration.
 
 use navarch_proto::fleet::{NotifierSpec, PoolSpec, ProviderSpec};
 
 use crate::{ids::PoolName, state::FleetState};
 
 impl FleetState {
-    /// The health policy's text; empty: the built-in policy.
+    /// Returns the health policy's YAML. An empty string means the built-in policy.
     pub fn policy_yaml(&self) -> &str {
         self.spec.as_ref().map_or("", |spec| &spec.policy_yaml)
     }
@@ -16,7 +16,8 @@ impl FleetState {
         pools.get(pools.binary_search_by(|pool| pool.name.as_str().cmp(name)).ok()?)
     }
 
-    /// Whether a pool is in no file any more and goes when its machines are gone.
+    /// Returns whether a pool was removed from the configuration and awaits termination of its
+    /// instances.
     pub fn is_retiring(&self, pool: &str) -> bool {
         self.pool_spec(pool).is_some_and(|spec| spec.retiring)
     }
@@ -27,7 +28,7 @@ impl FleetState {
         providers.get(providers.binary_search_by(|known| known.name.as_str().cmp(name)).ok()?)
     }
 
-    /// The workload system of a pool's nodes, or of nodes without a pool.
+    /// Returns the pool's workload system notifier, falling back to the fleet-wide notifier.
     pub fn notifier_of(&self, pool: Option<&PoolName>) -> Option<&NotifierSpec> {
         let own = pool.and_then(|pool| self.pool_spec(pool.as_str())?.notifier.as_ref());
         own.or(self.settings().notifier.as_ref())

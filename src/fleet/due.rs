@@ -1,4 +1,4 @@
-//! What waits for a time.
+//! Deadlines of time-driven proposals.
 
 use crate::{
     limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_REMARKS_MS},
@@ -8,12 +8,12 @@ use crate::{
 };
 
 impl FleetState {
-    /// When `ExpireCommands` next has something to do.
+    /// Returns the next time at which `ExpireCommands` has a command to expire.
     pub fn next_command_deadline(&self) -> Option<LogTime> {
         self.commands.deadlines().next().map(|(deadline, _)| deadline)
     }
 
-    /// When `DropExpired` next has something to do.
+    /// Returns the next time at which `DropExpired` has a record to drop.
     pub fn next_drop(&self) -> Option<LogTime> {
         let retain_ms = self.settings.retain_terminated_ms;
         let instance = self.instances.finished().next().map(|(at, _)| at.plus_ms(retain_ms));
@@ -27,7 +27,7 @@ impl FleetState {
         let history = self.histories.next_expiry();
         let gpu_record = self.gpu_records.next_expiry();
         let remark = self.rule_remarks.values().map(|made| made.at.plus_ms(RETAIN_RULE_REMARKS_MS));
-        let lost = self.nodes.wanting_attention().filter_map(|node| match &node.liveness {
+        let lost = self.nodes.inactive().filter_map(|node| match &node.liveness {
             Liveness::Lost(loss) if node.instance_id.is_none() => Some(loss.at.plus_ms(retain_ms)),
             Liveness::Lost(_) | Liveness::Beating => None,
         });

@@ -5,15 +5,15 @@ use navarch_proto::api::{FieldChange, FleetEvent};
 use crate::{ids::PoolName, limits::MAX_REASON_BYTES, text::cut, time::LogTime};
 
 macro_rules! event_kinds {
-    ($($(#[$told:meta])+ $name:ident = $text:literal;)+) => {
-        /// What a fleet event tells of; its text is the `kind` on the wire.
+    ($($(#[$doc:meta])+ $name:ident = $text:literal;)+) => {
+        /// The kind of a fleet event. Its string form is the `kind` field on the wire.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum EventKind {
-            $($(#[$told])+ $name,)+
+            $($(#[$doc])+ $name,)+
         }
 
         impl EventKind {
-            /// All there are.
+            /// All event kinds.
             pub const ALL: &[Self] = &[$(Self::$name,)+];
 
             /// The `kind` on the wire.
@@ -26,7 +26,7 @@ macro_rules! event_kinds {
     };
 }
 
-// What it tells of, and its text on the wire. New ones come last: programs may have the number of a kind.
+// Append new kinds at the end, because library users may depend on the discriminants.
 event_kinds! {
     /// A leader opened its session.
     SessionOpened = "session-opened";
@@ -34,131 +34,132 @@ event_kinds! {
     FleetSpecApplied = "fleet-spec-applied";
     /// The health policy's text changed.
     PolicyChanged = "policy-changed";
-    /// A provider came into the configuration.
+    /// A provider was added to the configuration.
     ProviderAdded = "provider-added";
     /// A provider's configuration changed.
     ProviderChanged = "provider-changed";
-    /// A provider is in no file any more and stays until its machines are gone.
+    /// A provider is no longer configured and is retained until its instances are terminated.
     ProviderRetiring = "provider-retiring";
-    /// A provider left the configuration.
+    /// A provider was removed from the configuration.
     ProviderRemoved = "provider-removed";
-    /// A pool came into the configuration.
+    /// A pool was added to the configuration.
     PoolCreated = "pool-created";
     /// A pool's configuration changed.
     PoolChanged = "pool-changed";
-    /// A pool is in no file any more; its machines are drained and given back.
+    /// A pool is no longer configured. Its instances are drained and terminated.
     PoolRetiring = "pool-retiring";
-    /// A pool left the configuration.
+    /// A pool was removed from the configuration.
     PoolRemoved = "pool-removed";
     /// An operator set a pool's target.
     PoolScaled = "pool-scaled";
-    /// The autoscaler decided on a pool, be it to leave it as it is.
+    /// The autoscaler made a decision for a pool, possibly to keep the current target.
     PoolDecided = "pool-decided";
-    /// Nothing is bought for a pool, and why.
+    /// Launches for a pool are on hold.
     PoolHeld = "pool-held";
     /// The hold on a pool was lifted.
     PoolReleased = "pool-released";
-    /// An operator froze a pool.
+    /// An operator paused a pool.
     PoolPaused = "pool-paused";
-    /// An operator let a pool go on.
+    /// An operator resumed a pool.
     PoolResumed = "pool-resumed";
-    /// Machines of a pool that should be replaced are not, and why.
+    /// Instance replacements in a pool are on hold.
     ReplacementHeld = "replacement-held";
-    /// Machines of a pool are replaced again.
+    /// Instance replacements in a pool resumed.
     ReplacementReleased = "replacement-released";
     /// A node registered, for the first time or again.
     NodeRegistered = "node-registered";
-    /// A node was found to run on an instance.
+    /// A node was matched to the instance that it runs on.
     NodeJoined = "node-joined";
-    /// A node turned out not to run on the instance it was joined to.
+    /// A node was unlinked from an instance that it does not run on.
     NodeUnjoined = "node-unjoined";
     /// A node's health changed.
     NodeHealthChanged = "node-health-changed";
-    /// A node takes no new work.
+    /// A node was cordoned and accepts no new work.
     NodeCordoned = "node-cordoned";
-    /// A node takes work again.
+    /// A node was uncordoned and accepts work again.
     NodeUncordoned = "node-uncordoned";
-    /// A node gives its work away.
+    /// A node started draining.
     NodeDraining = "node-draining";
-    /// The workload system took notice of a drain.
+    /// The workload system accepted a drain.
     NodeDrainAccepted = "node-drain-accepted";
     /// The workload system refused a drain.
     NodeDrainRefused = "node-drain-refused";
-    /// A node's drain ended.
+    /// A node finished draining.
     NodeDrained = "node-drained";
-    /// A node is silent for longer than its time-out.
+    /// A node sent no heartbeat within its timeout.
     NodeLost = "node-lost";
-    /// A lost node beats again.
+    /// A lost node resumed sending heartbeats.
     NodeFound = "node-found";
-    /// A node's machine is gone.
+    /// A node's machine was terminated.
     NodeTerminated = "node-terminated";
     /// A node's record was removed.
     NodeForgotten = "node-forgotten";
-    /// A command waits for a node.
+    /// A command was queued for a node.
     CommandQueued = "command-queued";
-    /// Commands were handed to a node's agent.
+    /// Commands were delivered to a node's agent.
     CommandDelivered = "command-delivered";
-    /// A command ended.
+    /// A command finished.
     CommandFinished = "command-finished";
     /// A command's deadline passed.
     CommandExpired = "command-expired";
-    /// An order was decided on.
+    /// A launch request was recorded.
     InstanceRequested = "instance-requested";
-    /// A provider sold a machine.
+    /// A provider launched a machine.
     InstanceBought = "instance-bought";
     /// A provider reported a machine as running, and its agent had not registered yet.
     InstanceBooted = "instance-booted";
     /// An instance's node registered.
     InstanceRunning = "instance-running";
-    /// An order or a machine failed.
+    /// A launch request or a machine failed.
     InstanceFailed = "instance-failed";
-    /// A machine is to be given back.
+    /// An instance was marked for termination.
     InstanceTerminating = "instance-terminating";
     /// A provider confirmed that a machine is gone.
     InstanceTerminated = "instance-terminated";
-    /// A machine that was to be replaced is kept, or its replacement came to nothing.
+    /// A replacement was canceled, because the old instance is kept or the new one failed.
     ReplacementCancelled = "replacement-cancelled";
-    /// A provider has a machine of ours that no record explains.
+    /// A provider listed a machine with the fleet's label that matches no instance record.
     OrphanFound = "orphan-found";
-    /// An instance was asked for a step that its state does not allow.
+    /// An invalid state transition of an instance was rejected.
     InstanceTransitionRefused = "instance-transition-refused";
     /// An instance's record was dropped after its retention.
     InstanceDropped = "instance-dropped";
-    /// Nothing is asked of a provider, region and type for a while.
+    /// Launches for a provider, region and instance type are paused temporarily.
     CapacityBackoff = "capacity-backoff";
-    /// An operator let a GPU back that was given up on.
+    /// An operator released a GPU from quarantine.
     GpuForgiven = "gpu-forgiven";
-    /// The fleet was restored from a snapshot and stands still.
+    /// The fleet was restored from a snapshot and entered adopt mode.
     AdoptionBegun = "adoption-begun";
-    /// An operator released a restored fleet.
+    /// An operator ended adopt mode.
     AdoptionEnded = "adoption-ended";
-    /// A machine that bears our label became a record.
+    /// A machine with the fleet's label was adopted as an instance.
     InstanceAdopted = "instance-adopted";
-    /// A health rule on trial would have decided on a node.
+    /// A health rule in shadow mode matched a node. Its verdict was not applied.
     HealthRuleShadowed = "health-rule-shadowed";
     /// A health rule could not be evaluated.
     HealthRuleFailed = "health-rule-failed";
-    /// So many nodes are in trouble that losses and replacements there are stopped.
+    /// A breaker opened because too many nodes failed. It blocks loss declarations and
+    /// replacements.
     BreakerOpened = "breaker-opened";
-    /// Losses and replacements go on.
+    /// A breaker closed, so loss declarations and replacements resume.
     BreakerClosed = "breaker-closed";
-    /// An operator decides in a breaker's place.
+    /// An operator forced a breaker open or closed.
     BreakerOverridden = "breaker-overridden";
     /// A breaker is automatic again.
     BreakerReset = "breaker-reset";
-    /// The group works by the rules of a higher level.
+    /// The group's feature level was raised.
     LevelRaised = "level-raised";
-    /// Machines that a pool bought never served: the next one waits.
+    /// A pool's next launch is delayed because earlier instances never became ready.
     LaunchBackoff = "launch-backoff";
-    /// A pool may order again where it had to wait.
+    /// A pool's launch backoff was cleared.
     PoolRetried = "pool-retried";
     /// Another group, restored from a snapshot, manages the fleet's machines.
     FleetSuperseded = "fleet-superseded";
-    /// A person or a program was given a token.
+    /// An API token was created.
     TokenCreated = "token-created";
-    /// A token has another secret.
+    /// A token received a new secret.
     TokenRotated = "token-rotated";
-    /// A token admits nobody any more.
+    /// A token was revoked.
     TokenRevoked = "token-revoked";
     /// A node's machine may register with another secret.
     NodeSecretReset = "node-secret-reset";
@@ -168,37 +169,37 @@ event_kinds! {
     ReplicaPromoted = "replica-promoted";
     /// A replica was removed from the group.
     ReplicaRemoved = "replica-removed";
-    /// Somebody had another replica lead.
+    /// An operator transferred leadership to another replica.
     LeaderTransferred = "leader-transferred";
-    /// Somebody saved everything that the group knows.
+    /// An operator saved a snapshot of the fleet state.
     SnapshotSaved = "snapshot-saved";
-    /// Somebody keeps the group at its level.
+    /// An operator pinned the group's feature level.
     LevelHeld = "level-held";
-    /// The group's level may rise again.
+    /// The group's feature level was unpinned.
     LevelReleased = "level-released";
-    /// Somebody called a replica with tokens that admit nobody.
+    /// A replica rejected calls with invalid tokens.
     CallsRefused = "calls-refused";
-    /// Something wants a person.
+    /// An alert started firing.
     AlertFiring = "alert-firing";
-    /// What wanted a person is over.
+    /// An alert was resolved.
     AlertResolved = "alert-resolved";
-    /// Somebody has a node's scheduler give it no work.
+    /// A node was cordoned in its scheduler, outside Navarch.
     NodeCordonedInScheduler = "node-cordoned-in-scheduler";
-    /// Nobody but us has a node's scheduler give it no work.
+    /// A scheduler cordon that was set outside Navarch was removed.
     NodeUncordonedInScheduler = "node-uncordoned-in-scheduler";
-    /// No machine of a pool is given back, and why.
+    /// Scale-down of a pool is on hold.
     ScaleDownHeld = "scale-down-held";
-    /// Machines of a pool are given back again.
+    /// Scale-down of a pool resumed.
     ScaleDownReleased = "scale-down-released";
     /// A node became a spare of its pool.
     SpareReserved = "spare-reserved";
-    /// A spare stepped in.
+    /// A spare node was put into service.
     SpareActivated = "spare-activated";
-    /// A machine went to another pool, because the two pools share spares.
+    /// An instance moved between two pools that share spares.
     InstanceMoved = "instance-moved";
 }
 
-/// What a fleet event happened to; its text is the `subject` on the wire.
+/// The object of a fleet event. Its string form is the `subject` field on the wire.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Subject<'a> {
     Fleet,
@@ -211,7 +212,7 @@ pub(crate) enum Subject<'a> {
     Zone(&'a str),
     Token(&'a str),
     Replica(&'a str),
-    /// One that is a text already.
+    /// A subject that is already formatted.
     Text(&'a str),
 }
 
@@ -234,7 +235,7 @@ impl Subject<'_> {
     }
 }
 
-/// A fleet event in the making: what happened. Who, when and where in the journal is added by [`Context`].
+/// Builder for a fleet event. [`Context`] adds the actor, time and log index.
 #[derive(Debug)]
 pub(crate) struct Event(FleetEvent);
 
@@ -247,19 +248,19 @@ impl Event {
         })
     }
 
-    /// Why it happened.
+    /// Sets the event's reason, truncated to the size limit.
     pub(crate) fn reason(mut self, reason: &str) -> Self {
         cut(reason, MAX_REASON_BYTES).clone_into(&mut self.0.reason);
         self
     }
 
-    /// The pool that its subject belonged to: for one that is gone when the event is kept.
+    /// Sets the pool explicitly, for a subject that is deleted before the event is stored.
     pub(crate) fn of_pool(mut self, pool: Option<&PoolName>) -> Self {
         self.0.pool = pool.map(ToString::to_string).unwrap_or_default();
         self
     }
 
-    /// A field before and after; left out if it did not change.
+    /// Records a field's old and new value, unless they are equal.
     pub(crate) fn change(mut self, field: &str, before: impl Display, after: impl Display) -> Self {
         let (before, after) = (before.to_string(), after.to_string());
         if before != after {
@@ -268,7 +269,7 @@ impl Event {
         self
     }
 
-    /// Whether it says what `last` said.
+    /// Returns whether this event has the same kind, subject and reason as `last`.
     pub(crate) fn repeats(&self, last: &FleetEvent) -> bool {
         self.0.kind == last.kind && self.0.subject == last.subject && self.0.reason == last.reason
     }
@@ -279,19 +280,19 @@ impl Event {
     }
 }
 
-/// What apply knows about the entry in hand, and where it leaves its fleet events.
+/// Metadata of the log entry being applied, and the buffer for its fleet events.
 pub(crate) struct Context<'a> {
     /// The entry's log index.
     pub(crate) index: u64,
     /// The state's time as of this entry.
     pub(crate) now: LogTime,
-    /// Who asks.
+    /// The actor that submitted the proposal.
     pub(crate) actor: &'a str,
-    /// Under which id; empty: none.
+    /// The request id, or empty if there is none.
     pub(crate) request_id: &'a str,
-    /// By which token; empty: by none of its own.
+    /// The id of the caller's token, or empty if the caller used no individual token.
     pub(crate) token_id: &'a str,
-    /// From where; empty: not known.
+    /// The caller's address, or empty if unknown.
     pub(crate) origin: &'a str,
     events: Vec<FleetEvent>,
 }
@@ -301,12 +302,12 @@ impl<'a> Context<'a> {
         Self { index, now, actor, request_id, token_id: "", origin: "", events: Vec::new() }
     }
 
-    /// The same, asked by the bearer of a token from an address.
+    /// Sets the caller's token id and address.
     pub(crate) fn admitted(self, token_id: &'a str, origin: &'a str) -> Self {
         Self { token_id, origin, ..self }
     }
 
-    /// Tells of a change.
+    /// Buffers a fleet event, stamped with the entry's metadata.
     pub(crate) fn emit(&mut self, event: Event) {
         let mut event = event.0;
         event.time = Some(self.now.to_timestamp());
@@ -318,12 +319,12 @@ impl<'a> Context<'a> {
         self.events.push(event);
     }
 
-    /// Whether anything was told.
+    /// Returns whether any event was emitted.
     pub(crate) fn has_events(&self) -> bool {
         !self.events.is_empty()
     }
 
-    /// All that was told, in order.
+    /// Removes and returns the emitted events, in order.
     pub(crate) fn take_events(&mut self) -> Vec<FleetEvent> {
         std::mem::take(&mut self.events)
     }

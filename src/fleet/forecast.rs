@@ -1,4 +1,4 @@
-//! What would follow if adopt mode ended now.
+//! Predicts the effects of ending adopt mode.
 
 use navarch_proto::api::{EndAdoptionResponse, PoolForecast};
 
@@ -8,8 +8,9 @@ use crate::{
 };
 
 impl FleetState {
-    /// What the records alone say would be bought and given back: without what an autoscaler decides anew, and
-    /// without nodes that turn out to be lost.
+    /// Predicts the launches and terminations that follow the end of adopt mode. The forecast uses
+    /// stored records only, so it excludes new autoscaler decisions and nodes that turn out to be
+    /// lost.
     pub fn forecast(&self) -> EndAdoptionResponse {
         let pools = self.spec.iter().flat_map(|spec| &spec.pools);
         let given_back = self.instances.iter().filter(|instance| match instance.state {

@@ -1,4 +1,4 @@
-//! How many GPUs a node should have while its driver shows none, and why its repair waits.
+//! The expected GPU count of a node whose driver reports none, and the reason for a delayed repair.
 
 use crate::{
     model::{Health, Node},
@@ -7,18 +7,20 @@ use crate::{
 
 /// The check that fails when a node should have GPUs and their driver is not running.
 pub const GPU_DRIVER_CHECK: &str = "gpu-driver";
-/// The label in which a replica keeps the GPU count of a node that has since registered without GPUs.
+/// The label in which a replica keeps the GPU count of a node that has since registered without
+/// GPUs.
 pub const EARLIER_GPUS_LABEL: &str = "navarch.earlier-gpus";
-/// The label in which an agent reports why it cannot list the GPU processes, while a repair waits for that reason.
+/// The label in which an agent reports why it cannot list the GPU processes, while a repair waits
+/// for that reason.
 pub const REPAIR_WAIT_LABEL: &str = "navarch.repair-waits";
 
 impl Node {
-    /// Returns the value of a label of its last registration.
+    /// Returns the value of a label from the node's last registration.
     pub fn label(&self, name: &str) -> Option<String> {
         self.inventory().metadata?.labels.remove(name)
     }
 
-    /// Returns the GPU count of its last registration that had any GPUs.
+    /// Returns the GPU count from the node's last registration that had any GPUs.
     pub fn last_known_gpus(&self) -> u32 {
         match self.gpu_count {
             0 => self.label(EARLIER_GPUS_LABEL).and_then(|count| count.parse().ok()).unwrap_or(0),
@@ -35,7 +37,8 @@ impl Health {
 }
 
 impl FleetState {
-    /// Returns how many GPUs a node should have, according to its provider or to its registrations; 0 if neither shows any.
+    /// Returns how many GPUs a node should have, according to its provider or to its registrations;
+    /// 0 if neither shows any.
     pub fn expected_gpus(&self, node: &Node) -> u32 {
         let launched_with = self.instance_of(node).map_or(0, |instance| instance.gpu_count);
         launched_with.max(node.last_known_gpus())

@@ -1,5 +1,6 @@
-//! The repair of a host by its provider. A reservation has no other machine to sell, so the provider is asked before a machine is
-//! terminated. The request is a command of the node, which its agent never sees.
+//! Host repair by the provider. A reservation has no spare capacity for a replacement, so a repair
+//! is requested before the machine is terminated. The request is stored as a node command that the
+//! agent never receives.
 
 use std::sync::Arc;
 
@@ -14,14 +15,15 @@ use crate::{
 };
 
 impl NodeCommand {
-    /// Whether it asks the provider to repair the host.
+    /// Returns whether this command requests a host repair from the provider.
     pub fn is_host_repair(&self) -> bool {
         self.is_by_provider() && self.repair() == Some(RepairAction::RepairHost)
     }
 }
 
 impl FleetState {
-    /// Whether the provider is asked to repair this node's host: the pool says so, or the machine is reserved.
+    /// Returns whether host repair applies to the node, because its pool enables it or its machine
+    /// is reserved.
     pub fn repairs_host_of(&self, node: &Node) -> bool {
         let Some(instance) = self.instance_of(node) else { return false };
         let Some(spec) = self.pool_spec(instance.pool.as_str()) else { return false };
@@ -36,14 +38,15 @@ impl FleetState {
             && !node.boot_id().is_empty()
     }
 
-    /// The GPU that makes a node unhealthy again although its host was repaired for that GPU within the last week.
+    /// The GPU that makes a node unhealthy again although its host was repaired for that GPU within
+    /// the last week.
     pub fn unrepaired_gpu(&self, node: &Node) -> Option<Arc<str>> {
         let gpu = repaired_gpu(node);
         let is_gpu = *gpu != *node.id.as_str();
         (is_gpu && self.host_repairs_before(&gpu, node.health.latched_at?) > 0).then_some(gpu)
     }
 
-    /// How often a provider repaired the host of a GPU in the week before `since`.
+    /// Counts the provider's repairs of a GPU's host in the week before `since`.
     pub(crate) fn host_repairs_before(&self, gpu: &str, since: LogTime) -> u32 {
         let incidents = self.gpu_record(gpu).into_iter().flat_map(|record| record.incidents());
         let repairs = incidents.filter(|one| {

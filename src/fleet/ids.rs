@@ -2,31 +2,31 @@ use std::{borrow::Borrow, fmt, sync::Arc};
 
 use crate::limits::MAX_ID_BYTES;
 
-/// Why a text cannot serve as an identifier.
+/// The reason that a string is not a valid identifier.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdError {
-    /// Nothing was given.
+    /// The identifier is empty.
     #[error("{word} is empty; give one of 1 to {MAX_ID_BYTES} bytes")]
     Empty {
-        /// What the text was meant to be, like `node id`.
+        /// The kind of identifier, such as `node id`.
         word: &'static str,
     },
-    /// More than [`MAX_ID_BYTES`] bytes.
+    /// The identifier is longer than [`MAX_ID_BYTES`] bytes.
     #[error("{word} is {length} bytes long; the limit is {MAX_ID_BYTES}, give a shorter one")]
     TooLong {
-        /// What the text was meant to be.
+        /// The kind of identifier.
         word: &'static str,
-        /// Its length in bytes.
+        /// The identifier's length in bytes.
         length: usize,
     },
-    /// A control character, which would garble every table and log line that shows the text.
+    /// The identifier contains a control character, which would garble tables and log lines.
     #[error("{word} holds the control character U+{character:04X} at byte {position}; remove it")]
     ControlCharacter {
-        /// What the text was meant to be.
+        /// The kind of identifier.
         word: &'static str,
         /// The character's code point.
         character: u32,
-        /// Where it stands, in bytes from the start.
+        /// The character's byte offset.
         position: usize,
     },
 }
@@ -44,7 +44,7 @@ pub(crate) fn check_text(word: &'static str, text: &str) -> Result<(), IdError> 
     }
 }
 
-/// Checks a text that names something: as [`check_text`], and not empty.
+/// Validates an identifier like [`check_text`], and also rejects an empty string.
 fn check_id(word: &'static str, text: &str) -> Result<(), IdError> {
     if text.is_empty() {
         return Err(IdError::Empty { word });
@@ -59,13 +59,13 @@ macro_rules! string_id {
         pub struct $name(Arc<str>);
 
         impl $name {
-            /// Takes 1 to 256 bytes without control characters.
+            /// Creates an identifier from 1 to 256 bytes without control characters.
             pub fn new(text: &str) -> Result<Self, IdError> {
                 check_id($word, text)?;
                 Ok(Self(Arc::from(text)))
             }
 
-            /// The text.
+            /// Returns the identifier as a string.
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -92,12 +92,13 @@ macro_rules! string_id {
 }
 
 string_id!(
-    /// A GPU machine as its agent calls it: the provider's own id of the machine, where there is one.
+    /// The id that a node's agent reports. It is the provider's machine id, if there is one.
     NodeId,
     "node id"
 );
 string_id!(
-    /// Our id of a rented machine, minted before the purchase. One id is one order, for ever.
+    /// Navarch's id for an instance, assigned before launch. Each id identifies exactly one launch
+    /// request.
     InstanceId,
     "instance id"
 );
@@ -112,12 +113,12 @@ string_id!(
     "provider name"
 );
 string_id!(
-    /// The provider's own id of a machine.
+    /// The provider's id for a machine.
     ProviderRef,
     "provider reference"
 );
 string_id!(
-    /// The id of an order to a node's agent.
+    /// The id of a command for a node's agent.
     CommandId,
     "command id"
 );
@@ -125,7 +126,7 @@ string_id!(
 macro_rules! shared_id {
     ($name:ident, $word:literal) => {
         impl $name {
-            /// As [`Self::new`], on a text that other records share.
+            /// Like [`Self::new`], but reuses a shared string.
             pub(crate) fn shared(text: Arc<str>) -> Result<Self, IdError> {
                 check_id($word, &text)?;
                 Ok(Self(text))
@@ -152,11 +153,11 @@ macro_rules! number {
 }
 
 number!(
-    /// How digests name a node: small, and never used again for another.
+    /// A compact node identifier for heartbeat digests. Numbers are never reused.
     NodeNumber(u32)
 );
 number!(
-    /// One leader's tenure: the log index of its opening entry. 0: none was ever opened.
+    /// Identifies a leader's tenure by the log index of its opening entry. 0 means no session yet.
     SessionId(u64)
 );
 number!(
@@ -165,7 +166,7 @@ number!(
 );
 
 impl Revision {
-    /// The one after it.
+    /// Returns the next revision.
     pub(crate) fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
@@ -177,7 +178,6 @@ mod tests {
 
     use super::*;
 
-    /// Without these bounds a client could store 10 MB ids or break every log line.
     #[rstest]
     #[case::plain("node-1", true)]
     #[case::unicode("knoten-ä", true)]
@@ -187,14 +187,13 @@ mod tests {
     #[case::nul("a\0b", false)]
     #[case::newline("a\nb", false)]
     #[case::c1("a\u{85}b", false)]
-    fn ids_are_bounded(#[case] text: &str, #[case] valid: bool) {
+    fn ids_reject_empty_oversized_and_control_characters(#[case] text: &str, #[case] valid: bool) {
         assert_eq!(NodeId::new(text).is_ok(), valid);
         assert_eq!(PoolName::shared(Arc::from(text)).is_ok(), valid);
     }
 
-    /// A message that hides the limit leaves the caller guessing.
     #[test]
-    fn errors_name_value_and_limit() {
+    fn id_error_reports_length_and_limit() {
         let message = CommandId::new(&"x".repeat(300)).unwrap_err().to_string();
         assert_eq!(message, "command id is 300 bytes long; the limit is 256, give a shorter one");
     }

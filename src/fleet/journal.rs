@@ -5,7 +5,7 @@ use navarch_proto::api::FleetEvent;
 
 use crate::limits::{MAX_EVENT_BYTES, MAX_EVENTS};
 
-/// The last fleet events, in order and without a gap; the oldest make room for the newest.
+/// The event log: recent fleet events, in order and without gaps. The oldest are evicted first.
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
     events: Vector<Arc<FleetEvent>>,
@@ -29,7 +29,7 @@ impl Journal {
         self.next_index = next_index;
     }
 
-    /// The index of the oldest event kept; of the next one if none is.
+    /// Returns the index of the oldest retained event, or the next index if the log is empty.
     pub(crate) fn first_index(&self) -> u64 {
         self.next_index.saturating_sub(self.events.len() as u64)
     }
@@ -42,7 +42,7 @@ impl Journal {
         self.events.last()
     }
 
-    /// The events after an index that are still kept, at most `limit`.
+    /// Returns up to `limit` retained events after `index`.
     pub(crate) fn since(&self, index: u64, limit: usize) -> impl Iterator<Item = &Arc<FleetEvent>> {
         let skipped = index.saturating_add(1).saturating_sub(self.first_index());
         let start = usize::try_from(skipped).unwrap_or(usize::MAX).min(self.events.len());
@@ -50,11 +50,11 @@ impl Journal {
         self.events.focus().narrow(start..end).into_iter()
     }
 
-    /// Gives an event its index and keeps it.
+    /// Assigns the next index to an event and stores it.
     pub(crate) fn append(&mut self, mut event: FleetEvent) -> Arc<FleetEvent> {
         event.index = self.next_index;
         self.next_index += 1;
-        // A list that grows takes room for four; a hundred thousand events would hold 20 MB of it.
+        // A `Vec` allocates at least four slots, which would waste 20 MB over 100,000 events.
         event.changes.shrink_to_fit();
         let event = Arc::new(event);
         self.bytes = self.bytes.saturating_add(weight(&event));
@@ -71,7 +71,7 @@ impl Journal {
     }
 }
 
-/// Bytes that an event takes in memory, near enough and the same on every replica.
+/// Estimates an event's memory use in bytes. The estimate is the same on every replica.
 pub(crate) fn weight(event: &FleetEvent) -> usize {
     const FIXED: usize = 320;
     const CHANGE: usize = 120;
@@ -98,9 +98,8 @@ mod tests {
         events.map(|event| event.index).collect()
     }
 
-    /// A watcher that resumes must get exactly what it lacks.
     #[test]
-    fn since_is_exact() {
+    fn since_returns_exactly_the_events_after_the_index() {
         let mut journal = Journal::default();
         assert_eq!(indexes(journal.since(0, 9)), [0; 0]);
         for _ in 0..5 {
@@ -113,9 +112,8 @@ mod tests {
         assert_eq!(indexes(journal.since(u64::MAX, 9)), [0; 0]);
     }
 
-    /// Without the bounds the journal would eat the replica's memory, slowly or at once.
     #[test]
-    fn is_bounded_by_count_and_bytes() {
+    fn event_log_is_bounded_by_count_and_bytes() {
         let mut journal = Journal::default();
         for _ in 0..MAX_EVENTS + 10 {
             journal.append(event(0));

@@ -1,4 +1,5 @@
-//! Whether a pool may order one more machine: not while those before never served, nor more than a budget again and again.
+//! Launch limits of a pool: the backoff after instances never became ready, and the hourly relaunch
+//! limit.
 
 use std::sync::Arc;
 
@@ -12,11 +13,13 @@ use crate::{
 };
 
 const HOUR_MS: u64 = 3_600_000;
-/// How long a flex-start machine can be `PENDING` before it boots. Source: "About Flex-start VMs", Compute Engine.
+/// How long a flex-start machine can be `PENDING` before it boots. Source: "About Flex-start VMs",
+/// Compute Engine.
 const FLEX_START_QUEUE_MS: u64 = 2 * HOUR_MS;
 
 impl FleetState {
-    /// How long the provider may take from the launch of an instance until it reports the machine as running, in milliseconds.
+    /// How long the provider may take from the launch of an instance until it reports the machine
+    /// as running, in milliseconds.
     pub fn boot_timeout_ms(&self, instance: &Instance) -> u64 {
         let entries =
             self.pool_spec(instance.pool.as_str()).map_or(&[][..], |pool| &pool.providers);
@@ -30,12 +33,13 @@ impl FleetState {
         })
     }
 
-    /// What went wrong with the machines that a pool ordered last in a place; none: one served.
+    /// Returns the pool's consecutive launch failures at a location, if any.
     pub fn launch_failures(&self, pool: &str, place: &LaunchPlace) -> Option<&LaunchFailures> {
         self.pool(pool)?.launch_failures.iter().find(|failures| failures.place == *place)
     }
 
-    /// Why nothing may be ordered in a place for a pool now; none: it may.
+    /// Returns the reason that a pool's launches at a location are on hold, or `None` if they are
+    /// allowed.
     pub fn launch_hold(&self, pool: &str, place: &LaunchPlace, now: LogTime) -> Option<String> {
         let failures = self.launch_failures(pool, place)?;
         let LaunchFailures { reason, since, until, .. } = failures;
@@ -60,7 +64,8 @@ impl FleetState {
         ))
     }
 
-    /// The machine that shows that a place sells good ones again: it has served for a while.
+    /// Returns an instance that became ready at the location after the failures and has stayed
+    /// healthy for `min_ready_ms`.
     pub fn served_since(
         &self,
         pool: &str,
@@ -71,12 +76,13 @@ impl FleetState {
             let ready = one.ready_at.filter(|ready| *ready > failures.since);
             ready.is_some_and(|ready| ready.plus_ms(self.settings.min_ready_ms) <= now)
                 && !one.adopted
-                && self.is_well(one)
+                && self.is_healthy(one)
                 && one.launch_place() == failures.place
         })
     }
 
-    /// How many machines a pool may order now: its target's growth, and what is left of the hour's budget for others.
+    /// Returns how many instances a pool may launch: its target's growth plus the rest of its
+    /// hourly relaunch limit.
     pub fn orders_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
         let Some(pool) = self.pool(&spec.name).filter(|_| self.level() > 0) else {
             return u32::MAX;
@@ -85,7 +91,8 @@ impl FleetState {
         growth.saturating_add(self.repurchases_left(spec, now))
     }
 
-    /// How many machines a pool may buy in the place of lost ones now.
+    /// Returns how many more instances a pool may launch to replace lost ones within its hourly
+    /// limit.
     pub fn repurchases_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
         let Some(pool) = self.pool(&spec.name).filter(|_| self.level() > 0) else {
             return u32::MAX;
@@ -94,13 +101,14 @@ impl FleetState {
         repurchases_per_hour(spec, pool).saturating_sub(used)
     }
 
-    /// What a provider said when it last refused an order of that kind, as long as its record is kept.
+    /// Returns the provider's message for the last rejected launch under `key`, while that record
+    /// is retained.
     pub fn last_refusal(&self, key: &BackoffKey) -> Option<&str> {
         let refused = self.last_refused(key).map(|one| &*one.status_message);
         refused.filter(|words| !words.is_empty())
     }
 
-    /// Whether a provider sells no machine of that kind now, and would if another one were given back.
+    /// Returns whether launches under `key` are in backoff for lack of capacity or quota.
     pub fn is_sold_out(&self, key: &BackoffKey, now: LogTime) -> bool {
         let waits = self.backoff(key).is_some_and(|backoff| backoff.until > now);
         let refused = || self.last_refused(key).map(|one| one.failure);
@@ -118,8 +126,8 @@ impl FleetState {
         refused.max_by_key(|one| one.state_since)
     }
 
-    /// Whether its node works, as far as anybody knows.
-    pub(crate) fn is_well(&self, instance: &Instance) -> bool {
+    /// Returns whether the instance is running and its node is neither lost nor latched unhealthy.
+    pub(crate) fn is_healthy(&self, instance: &Instance) -> bool {
         instance.state == InstanceState::Running
             && self
                 .node_of_instance(instance.id.as_str())
@@ -127,7 +135,7 @@ impl FleetState {
     }
 }
 
-/// How many machines a pool may buy again within an hour.
+/// Returns the pool's hourly relaunch limit.
 pub(crate) fn repurchases_per_hour(spec: &PoolSpec, pool: &Pool) -> u32 {
     match spec.max_repurchases_per_hour {
         0 => pool.target.max(LEAST_REPURCHASES),
@@ -136,7 +144,7 @@ pub(crate) fn repurchases_per_hour(spec: &PoolSpec, pool: &Pool) -> u32 {
 }
 
 impl Pool {
-    /// Machines that were ordered within the last hour in place of others.
+    /// Counts the replacement launches of the last hour.
     pub fn repurchases(&self, now: LogTime) -> usize {
         self.repurchased_at.iter().filter(|at| at.plus_ms(HOUR_MS) > now).count()
     }

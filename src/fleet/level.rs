@@ -1,9 +1,10 @@
-//! Levels: which rules the replicas of a group apply the log by.
+//! Feature levels, which select the rules for applying log entries.
 //!
-//! Builds differ in the proposals that they know and in what they make of them. Replicas of two builds stay equal
-//! because the log itself says by which rules its entries count: [`FleetState::level`] changes with a `SetLevel`
-//! entry, on every replica at the same index. A changed rule reads `if state.level() >= N { new } else { old }`.
-//! Each release has one level; everything that is new in it belongs to that level.
+//! Builds differ in which proposals they know and how they apply them. Replicas of different builds
+//! stay identical because the log selects the rules: [`FleetState::level`] changes with a
+//! `SetLevel` entry, at the same index on every replica. Write a changed rule as
+//! `if state.level() >= N { new } else { old }`. Each release has one level, which covers
+//! everything new in that release.
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, Autoscaling, FailureKind, PoolProvider, PoolSpec, RecordVerdict, RegisterNode,
@@ -12,19 +13,22 @@ use navarch_proto::fleet::{
 
 use crate::state::FleetState;
 
-/// The lowest level that this build can apply.
+/// The lowest feature level that this build can apply.
 pub const LOWEST_LEVEL: u32 = 0;
-/// The highest level that this build can apply: that of its own release.
+/// The highest feature level that this build can apply, which is the level of its release.
 pub const HIGHEST_LEVEL: u32 = 2;
 
-/// The level that the group must have before `kind` may be proposed. A replica below that level would stop at an
-/// unknown kind, and drop an unknown field without a word. Every kind is named, so that a new one cannot be added
-/// without a decision; a new field of a known kind belongs here, too.
+/// Returns the feature level that the group needs before `kind` may be proposed.
+///
+/// An older replica would stop at an unknown kind and silently drop an unknown field. The match is
+/// exhaustive, so every new kind needs a decision. New fields of existing kinds must be added here
+/// too.
 #[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
-        // The replicas are asked whether they know the next level; the group itself is still below it.
+        // The group is still one level lower. Replica support for the new level is checked
+        // separately.
         Kind::SetLevel(raise) => raise.level.saturating_sub(1),
         Kind::PausePool(pause) => u32::from(pause.until_ms != 0 || pause.pool_revision != 0),
         Kind::ScalePool(scale) => u32::from(!scale.reason.is_empty()),
@@ -103,7 +107,7 @@ fn brings_secret(register: &RegisterNode) -> bool {
     register.drops_secret || request.is_some_and(|request| !request.secret_hash.is_empty())
 }
 
-/// Whether an event of a verdict says what makes its GPU work again, or that the machine goes.
+/// Returns whether any event in the verdict has a repair action, a requester or a termination time.
 fn names_action(verdict: &RecordVerdict) -> bool {
     let others = verdict.also_found.iter().filter_map(|finding| finding.event.as_ref());
     verdict.deciding_event.iter().chain(others).any(|event| {
@@ -116,7 +120,7 @@ fn sets_boot_timeout(apply: &ApplyFleetSpec) -> bool {
     settings.is_some_and(|settings| settings.boot_timeout_ms > 0)
 }
 
-/// Whether a configuration says what the first release does not know.
+/// Returns whether a configuration uses fields that the first release does not support.
 fn is_new(apply: &ApplyFleetSpec) -> bool {
     let spec = apply.spec.as_ref();
     let settings = spec.and_then(|spec| spec.settings.as_ref());
@@ -162,7 +166,7 @@ fn is_new(apply: &ApplyFleetSpec) -> bool {
         })
 }
 
-/// Whether a strategy has a part that goes by what a scheduler tells.
+/// Returns whether any part of an autoscaling strategy uses demand reported by a scheduler.
 pub fn needs_demand(autoscaling: &Autoscaling) -> bool {
     match &autoscaling.strategy {
         Some(Strategy::Demand(_)) => true,
@@ -174,7 +178,7 @@ pub fn needs_demand(autoscaling: &Autoscaling) -> bool {
 }
 
 impl FleetState {
-    /// The level of the group: by which rules its entries count.
+    /// Returns the group's feature level.
     pub fn level(&self) -> u32 {
         self.level
     }

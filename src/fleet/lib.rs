@@ -1,31 +1,31 @@
 //! The pure state machine of a GPU fleet: `(state, proposal, time) -> outcome + fleet events`.
 //!
-//! No clock, no randomness, no files, no tasks: time, ids and verdicts enter through the log entry, so that
-//! every replica comes to the same state from the same log.
+//! This crate uses no clock, randomness, files or tasks. Time, ids and verdicts arrive in the log
+//! entry, so every replica computes the same state from the same log.
 //!
-//! | file | holds |
+//! | module | contents |
 //! |---|---|
-//! | `state` | [`FleetState`]: everything that the replicas agree on, and `apply`, the only way to change it |
-//! | `view` | its read-only queries |
-//! | `tokens` | what admits people and programs |
-//! | `spending` | what machines cost |
-//! | `breakers` | what the breakers stop, and how they are shown |
-//! | `repairs` | how far the repair of a node has come |
-//! | `restarts` | how far the restart of a lost machine by its provider has come |
-//! | `forecast` | what would follow if adopt mode ended now |
-//! | `wire` | the records as the public interface shows them |
+//! | `state` | [`FleetState`], the replicated state, and `apply`, the only way to change it |
+//! | `view` | read-only queries |
+//! | `tokens` | API token queries |
+//! | `spending` | instance costs |
+//! | `breakers` | breaker queries and their API form |
+//! | `repairs` | progress of a node's repair |
+//! | `restarts` | progress of a provider's restart of a lost machine |
+//! | `forecast` | predicted effects of ending adopt mode |
+//! | `wire` | conversion of records to API messages |
 //! | `model/` | nodes, instances, pools, node commands, with their transition tables |
-//! | `table/` | the records with the indexes that find them |
-//! | `proposal/` | one verb a file: check, then change |
-//! | `codec/` | log entries and snapshots, versioned; the state hash |
-//! | `request_table` | outcomes remembered under request ids |
-//! | `spares`, `host_repairs` | when a spare steps in; when a provider is asked to repair a host |
-//! | `gpu_driver` | how many GPUs a node should have while its driver shows none |
-//! | `journal` | the last fleet events |
-//! | `event` | [`EventKind`]: what the journal tells of |
-//! | `level` | [`required_level`]: which builds can apply what |
+//! | `table/` | indexed record tables |
+//! | `proposal/` | validation and application of each kind of proposal |
+//! | `codec/` | versioned log entries and snapshots; the state hash |
+//! | `idempotency_table` | outcomes stored by request id, for idempotency |
+//! | `spares`, `host_repairs` | when to activate a spare; when to request a host repair |
+//! | `gpu_driver` | expected GPU count of a node whose driver reports none |
+//! | `journal` | the event log |
+//! | `event` | [`EventKind`], the kinds of fleet event |
+//! | `level` | [`required_level`], each proposal's feature level |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
-//! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], bounds, defaults, shared texts |
+//! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
 
 mod audit;
 mod breakers;
@@ -36,6 +36,7 @@ mod event;
 mod forecast;
 mod gpu_driver;
 mod host_repairs;
+mod idempotency_table;
 mod ids;
 mod journal;
 mod launches;
@@ -45,7 +46,6 @@ mod model;
 mod outcome;
 mod proposal;
 mod repairs;
-mod request_table;
 mod restarts;
 mod scope;
 mod settings;
@@ -75,11 +75,12 @@ pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
 pub use model::{Administrative, GivenUpGpu};
 pub use model::{
     Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride,
-    BreakerScope, CommandState, Cooldown, Drain, GpuIncident, GpuRecord, Health, HealthFinding,
-    INSTANCE_LABEL, Instance, InstanceState, JoinTerms, LastSeen, LaunchFailures, LaunchPlace,
-    Liveness, Loss, Node, NodeCommand, NodeHistory, OldSecret, Opening, OrderedLocation,
-    POOL_LABEL, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RememberedEvent, RuleRemark,
-    RuleRemarkKey, SchedulerStatus, SchedulingState, SpendingKey, Token, Told, Zone, role_word,
+    BreakerScope, BreakerTrip, CommandState, Cooldown, Drain, GpuIncident, GpuRecord, Health,
+    HealthFinding, INSTANCE_LABEL, Instance, InstanceState, JoinTerms, LastSeen, LaunchFailures,
+    LaunchPlace, Liveness, Loss, Node, NodeCommand, NodeHistory, OldSecret, OrderedLocation,
+    POOL_LABEL, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RememberedEvent, ReportedValue,
+    RuleNotice, RuleNoticeKey, SchedulerStatus, SchedulingState, SpendingKey, Token, Zone,
+    role_word,
 };
 pub use outcome::{Applied, ApplyFault};
 pub use repairs::{REPAIR_LABEL, Repair, RepairAction, RepairStep};
@@ -89,3 +90,19 @@ pub use spares::spares_summary;
 pub use spending::dollars;
 pub use state::{FleetState, Session};
 pub use time::LogTime;
+
+/// The old name of [`ReportedValue`].
+#[deprecated(since = "0.3.0", note = "renamed to `ReportedValue`")]
+pub type Told<T> = ReportedValue<T>;
+
+/// The old name of [`BreakerTrip`].
+#[deprecated(since = "0.3.0", note = "renamed to `BreakerTrip`")]
+pub type Opening = BreakerTrip;
+
+/// The old name of [`RuleNotice`].
+#[deprecated(since = "0.3.0", note = "renamed to `RuleNotice`")]
+pub type RuleRemark = RuleNotice;
+
+/// The old name of [`RuleNoticeKey`].
+#[deprecated(since = "0.3.0", note = "renamed to `RuleNoticeKey`")]
+pub type RuleRemarkKey = RuleNoticeKey;

@@ -1,137 +1,140 @@
-//! Every bound of the fleet state that no configuration changes.
+//! Fixed limits of the fleet state. None of them is configurable.
 
-/// Bytes of an identifier, and of the short texts beside one (provider, region, zone, type).
+/// Maximum bytes in an identifier, or in a provider, region, zone or instance type name.
 pub const MAX_ID_BYTES: usize = 256;
-/// Labels of a node.
+/// Maximum labels per node.
 pub const MAX_LABELS: usize = 64;
-/// Bytes of a label's key and value together, and of each text of a node's metadata.
+/// Maximum bytes in a label's key and value together, and in each node metadata string.
 pub const MAX_LABEL_BYTES: usize = 1024;
-/// GPUs of a node.
+/// Maximum GPUs per node.
 pub const MAX_GPUS: usize = 64;
-/// Bytes of a reason; longer ones are cut.
+/// Maximum bytes in a reason. Longer reasons are truncated.
 pub const MAX_REASON_BYTES: usize = 1024;
-/// Node numbers of one digest chunk.
+/// Maximum node numbers per digest chunk.
 pub const MAX_DIGEST_NUMBERS: usize = 65_536;
 
-/// Commands that wait for one node, delivered or not.
+/// Maximum unfinished commands per node, delivered or not.
 pub const MAX_OPEN_COMMANDS: usize = 100;
-/// Finished commands kept of one node; the oldest go first.
+/// Maximum finished commands retained per node. The oldest are evicted first.
 pub const MAX_FINISHED_COMMANDS: usize = 100;
-/// Parameters of a command.
+/// Maximum parameters per command.
 pub const MAX_PARAMETERS: usize = 64;
-/// Bytes of all of a command's parameters, keys and values together.
+/// Maximum total bytes in a command's parameter keys and values.
 pub const MAX_PARAMETER_BYTES: usize = 16 * 1024;
-/// Bytes of a command's output, and of its error; longer ones are cut.
+/// Maximum bytes in a command's output, and in its error. Longer text is truncated.
 pub const MAX_OUTPUT_BYTES: usize = 64 * 1024;
-/// How long a command waits that names no deadline.
+/// Timeout for a command that specifies no deadline.
 pub const DEFAULT_COMMAND_DEADLINE_MS: u64 = 24 * 60 * 60 * 1000;
 /// How long a finished command is kept.
 pub const RETAIN_COMMANDS_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Bytes of the request body that a provider is asked with.
+/// Maximum bytes in the body of a launch request to a provider.
 pub const MAX_REQUEST_BODY_BYTES: usize = 64 * 1024;
-/// Pools of a fleet.
+/// Maximum pools per fleet.
 pub const MAX_POOLS: usize = 1000;
-/// Providers of a fleet.
+/// Maximum providers per fleet.
 pub const MAX_PROVIDERS: usize = 100;
-/// Bytes of a whole encoded fleet specification, the policy's text included.
+/// Maximum bytes in an encoded fleet specification, including the health policy.
 pub const MAX_SPEC_BYTES: usize = 4 * 1024 * 1024;
-/// Instances that a pool may ask for.
+/// Maximum size of a pool, in instances.
 pub const MAX_POOL_NODES: u32 = 200_000;
-/// How long a pool's figures hold that were told without a time.
+/// Time to live of pool metrics that were reported without one.
 pub const DEFAULT_METRICS_TTL_MS: u64 = 5 * 60 * 1000;
-/// The longest that they may hold: a system that reports no more must be noticed.
+/// Maximum time to live of pool metrics, so that a source that stops reporting is detected.
 pub const LONGEST_METRICS_TTL_MS: u64 = 60 * 60 * 1000;
 /// First pause after a capacity failure; it doubles with each further one.
 pub const FIRST_BACKOFF_MS: u64 = 30 * 1000;
 /// Longest pause after capacity failures, and how long their count is remembered after it.
 pub const LONGEST_BACKOFF_MS: u64 = 30 * 60 * 1000;
 
-/// The longest pause after machines that were bought and never served, in first ones.
+/// Maximum launch backoff after instances never became ready, as a multiple of the initial backoff.
 pub const LONGEST_LAUNCH_BACKOFF: u64 = 60;
-/// Places of one pool where machines never served; further ones are not remembered.
+/// Maximum locations per pool with recorded launch failures. Further locations are not recorded.
 pub const MAX_LAUNCH_FAILURES: usize = 1000;
-/// Machines that a pool may buy again within an hour, however small it is, unless its configuration says otherwise.
+/// Lower bound of a pool's default hourly relaunch limit.
 pub const LEAST_REPURCHASES: u32 = 10;
 
-/// How long a GPU of a machine that was given up on is refused: a week.
+/// How long the GPUs of an abandoned machine stay quarantined: one week.
 pub const RETAIN_GIVEN_UP_GPUS_MS: u64 = 7 * 24 * 3_600 * 1000;
-/// GPUs that are remembered as given up on; further ones are not.
+/// Maximum quarantined GPUs. Further GPUs are not recorded.
 pub const MAX_GIVEN_UP_GPUS: usize = 10_000;
 
-/// How long what happened to a GPU is kept: 90 days.
+/// How long GPU incidents are retained: 90 days.
 pub const RETAIN_INCIDENTS_MS: u64 = 90 * 24 * 3_600 * 1000;
-/// Incidents of one GPU that are kept; the oldest go first.
+/// Maximum incidents retained per GPU. The oldest are evicted first.
 pub const MAX_GPU_INCIDENTS: usize = 32;
-/// Incidents of all GPUs that are kept; the GPU that nothing has happened to for longest goes first.
+/// Maximum incidents retained across all GPUs. The least recently affected GPU is evicted first.
 pub const MAX_INCIDENTS: usize = 200_000;
-/// The same fault again within a day of the last one is the same incident.
+/// Repeats of a fault within this window (one day) are merged into one incident.
 pub const JOIN_INCIDENTS_MS: u64 = 24 * 3_600 * 1000;
-/// A GPU that fails again within a week of a repair gets the next one up the ladder.
+/// A GPU that fails again within this window (one week) after a repair gets the next stronger
+/// repair.
 pub const REPAIR_HOLDS_MS: u64 = 7 * 24 * 3_600 * 1000;
 
-/// How long a health event is remembered, and so the longest window that a rule may look over: a week.
+/// How long health events are retained, and therefore the longest window of a rule: one week.
 pub const RETAIN_HISTORY_MS: u64 = 7 * 24 * 3_600 * 1000;
-/// How late forgotten events are dropped, so that a busy fleet drops them once an hour.
+/// Delay before expired health events are dropped, so that a busy fleet drops them once an hour.
 pub const HISTORY_SLACK_MS: u64 = 3_600 * 1000;
-/// Health events of one kind that are remembered of a node; the oldest go first.
+/// Maximum health events of one kind retained per node. The oldest are evicted first.
 pub const MAX_KIND_HISTORY: usize = 128;
-/// Health events of all nodes that are remembered, at 32 bytes each; beyond it a node's new events displace its own.
+/// Maximum health events retained fleet-wide, at 32 bytes each. At the limit, a node's new events
+/// evict its older ones.
 pub const MAX_HISTORY: usize = 1_000_000;
-/// Health events that one verdict carries.
+/// Maximum health events per verdict.
 pub const MAX_REPORTED_EVENTS: usize = 9 * MAX_KIND_HISTORY;
-/// How long the same remark on a rule is not made again: an hour.
+/// How long a duplicate notice about a health rule is suppressed: one hour.
 pub const RETAIN_RULE_REMARKS_MS: u64 = 3_600 * 1000;
-/// Remarks on rules an hour: beyond it the journal has no more of them, and the metrics count alone.
+/// Maximum rule notices per hour. Further notices are counted in metrics but not in the event log.
 pub const MAX_RULE_REMARKS: usize = 1_000;
-/// Rules and checks, beside the first, that are kept of those that found a latched node unhealthy.
+/// Maximum additional findings (rules and checks beyond the first) retained for a latched node.
 pub const MAX_FINDINGS: usize = 16;
-/// Bytes of the message that is kept of the event that decided.
+/// Maximum bytes retained of the deciding event's message.
 pub const MAX_EVENT_MESSAGE_BYTES: usize = 256;
 
-/// Tokens of people and programs.
+/// Maximum number of API tokens.
 pub const MAX_TOKENS: usize = 1_000;
-/// Pools that a token admits to, where it does not admit to all.
+/// Maximum pools per pool-scoped token.
 pub const MAX_TOKEN_POOLS: usize = 100;
-/// Bytes of a token's name.
+/// Maximum bytes in a token's name.
 pub const MAX_TOKEN_NAME_BYTES: usize = 64;
 
-/// Breakers that have a record.
+/// Maximum number of breaker records.
 pub const MAX_BREAKERS: usize = 10_000;
-/// Bytes of a breaker's name: a zone's with its provider and region.
+/// Maximum bytes in a breaker's name. A zone breaker's name includes the provider and region.
 pub const MAX_BREAKER_NAME_BYTES: usize = 3 * MAX_ID_BYTES + 2;
 /// How long a breaker may be overridden: a week.
 pub const LONGEST_OVERRIDE_MS: u64 = 7 * 24 * 3_600 * 1000;
-/// How long the record of a breaker is kept after it closed: far longer than any time-out.
+/// How long a closed breaker's record is retained. This is far longer than any timeout.
 pub const RETAIN_BREAKERS_MS: u64 = 24 * 3_600 * 1000;
-/// Verdicts that one proposal clears.
+/// Maximum verdicts that one proposal clears.
 pub const MAX_CLEARED: usize = 10_000;
 
 /// How long a call's outcome is remembered under its request id.
 pub const RETAIN_REQUESTS_MS: u64 = 5 * 60 * 1000;
-/// Outcomes remembered at once.
+/// Maximum outcomes stored for request deduplication.
 pub const MAX_REQUESTS: usize = 100_000;
-/// Bytes of all remembered outcomes.
+/// Maximum total bytes of outcomes stored for request deduplication.
 pub const MAX_REQUEST_BYTES: usize = 64 * 1024 * 1024;
 
-/// Fleet events kept.
+/// Maximum events in the event log.
 pub const MAX_EVENTS: usize = 100_000;
-/// Bytes of all fleet events kept, as they lie in memory.
+/// Maximum memory use of the event log, in bytes.
 pub const MAX_EVENT_BYTES: usize = 64 * 1024 * 1024;
 
-/// Events of people and programs that are kept apart from the journal.
+/// Maximum events in the audit log.
 pub const MAX_AUDITED: usize = 20_000;
-/// Bytes of them, as they lie in memory.
+/// Maximum memory use of the audit log, in bytes.
 pub const MAX_AUDITED_BYTES: usize = 32 * 1024 * 1024;
 
-/// Bytes of a file's path; no system takes more.
+/// Maximum bytes in a file path. No operating system accepts more.
 pub const MAX_PATH_BYTES: usize = 4_096;
 
-/// Records that one `DropExpired` or `ExpireCommands` changes; what is left waits for the next one.
+/// Maximum records that one `DropExpired` or `ExpireCommands` changes. The next proposal handles
+/// the rest.
 pub const MAX_EXPIRED: usize = 10_000;
 
-/// Bytes of one snapshot item: above any record that the limits here allow.
+/// Maximum bytes in one snapshot item. This exceeds the largest record that the other limits allow.
 pub const MAX_SNAPSHOT_ITEM_BYTES: usize = 16 * 1024 * 1024;
 
-/// Alerts that stand at once.
+/// Maximum alerts firing concurrently.
 pub const MAX_ALERTS: usize = 10_000;

@@ -7,19 +7,20 @@ use navarch_proto::{
 
 use crate::event::Event;
 
-/// What became of an entry.
+/// The result of applying a log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Applied {
     /// The answer for the proposer.
     pub outcome: Outcome,
-    /// What the journal gained, in order.
+    /// The events appended to the event log, in order.
     pub events: Vec<Arc<FleetEvent>>,
 }
 
-/// An entry that this build cannot apply. The replica stops: to skip it would make its state differ.
+/// An entry that this build cannot apply. The replica must stop, because skipping the entry would
+/// make its state diverge.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyFault {
-    /// The payload is no envelope.
+    /// The payload is not a proposal envelope.
     #[error(
         "log entry {index} is not a proposal envelope: {message}; the log is damaged or foreign, \
          rejoin this replica with an empty data directory"
@@ -27,10 +28,10 @@ pub enum ApplyFault {
     Undecodable {
         /// The entry's log index.
         index: u64,
-        /// What the decoder says.
+        /// The decoder's error message.
         message: String,
     },
-    /// A newer build wrote it.
+    /// The envelope format comes from a newer build.
     #[error(
         "log entry {index} has envelope format {format}; this build knows {known}, upgrade this \
          replica"
@@ -38,12 +39,12 @@ pub enum ApplyFault {
     UnknownFormat {
         /// The entry's log index.
         index: u64,
-        /// Its format.
+        /// The entry's envelope format.
         format: u32,
         /// The format that this build knows.
         known: u32,
     },
-    /// A newer build wrote it, or nobody did.
+    /// The proposal kind is missing or comes from a newer build.
     #[error(
         "log entry {index} holds no kind of proposal that this build knows; upgrade this replica"
     )]
@@ -53,7 +54,7 @@ pub enum ApplyFault {
     },
 }
 
-/// Why a proposal was not accepted, and what the journal is to say about that.
+/// The rejection of a proposal, with an optional event for the event log.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub(crate) rejection: Rejection,
@@ -105,8 +106,8 @@ impl Refusal {
         Self::new(RejectionCode::RequestMismatch, message)
     }
 
-    /// A refusal that a person should read of.
-    pub(crate) fn journalled(self, event: Event) -> Self {
+    /// Attaches an event, so that operators see the rejection in the event log.
+    pub(crate) fn with_event(self, event: Event) -> Self {
         Self { event: Some(Box::new(event)), ..self }
     }
 }

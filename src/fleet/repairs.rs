@@ -1,6 +1,6 @@
-//! The repair of an unhealthy node, from a reset of its GPUs up to another machine. How far it has come follows from what the log has
-//! in any case: the verdict, the drain, the commands and what happened to the GPU before. So a new leader goes on where the one before
-//! it stood.
+//! Repair of an unhealthy node, escalating from GPU reset to replacement. Progress is derived from
+//! replicated state (the verdict, drain, commands and GPU history), so a new leader resumes the
+//! repair.
 
 use std::sync::Arc;
 
@@ -17,53 +17,54 @@ use crate::{
     time::LogTime,
 };
 
-/// The label by which an agent says which repairs it may carry out, separated by commas.
+/// The label in which an agent lists the repairs that it may perform, separated by commas.
 pub const REPAIR_LABEL: &str = "navarch.repair";
 
-/// What makes a node work again, from the least to the most.
+/// A repair for an unhealthy node. Variants are sorted from least to most disruptive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RepairAction {
-    /// Its agent resets all its GPUs.
+    /// The agent resets all GPUs.
     ResetGpu,
-    /// Its agent restarts the machine.
+    /// The agent reboots the machine.
     Reboot,
-    /// Its provider repairs the host, or moves the machine to another host.
+    /// The provider repairs the host, or moves the machine to another host.
     RepairHost,
-    /// Another machine takes its place.
+    /// The machine is replaced.
     Replace,
 }
 
-/// How far a repair has come.
+/// The progress of a repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RepairStep {
-    /// The node has to be drained for it.
+    /// The node must be drained first.
     Due,
-    /// It is being drained.
+    /// The node is draining.
     Draining,
-    /// It is drained: its agent can be told.
+    /// The node is drained, so the repair command can be sent.
     Ready,
-    /// Its agent was told.
+    /// The repair command was issued.
     Running,
-    /// Its agent has done it.
+    /// The repair command succeeded.
     Done,
-    /// It did not work, and an operator had asked for it, who decides what comes next.
+    /// A repair that an operator requested failed. The operator decides the next step.
     Failed,
 }
 
-/// What is done for an unhealthy node.
+/// The current repair of an unhealthy node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Repair {
-    /// What.
+    /// The kind of repair.
     pub action: RepairAction,
-    /// How far it has come. The replacement is a matter of instances, and always [`RepairStep::Due`].
+    /// The repair's progress. Always [`RepairStep::Due`] for a replacement, which instance records
+    /// track.
     pub step: RepairStep,
 }
 
 impl RepairAction {
-    /// All of them, from the least to the most.
+    /// All repair actions, from least to most disruptive.
     pub const ALL: [Self; 4] = [Self::ResetGpu, Self::Reboot, Self::RepairHost, Self::Replace];
 
-    /// The repair by its name: in a pool's `repair`, as what an event asks for, and as the diagnostic that agents run for it.
+    /// Returns the name used in a pool's `repair` list, in health events and in agent diagnostics.
     pub fn name(self) -> &'static str {
         match self {
             Self::ResetGpu => "reset-gpu",
@@ -73,12 +74,12 @@ impl RepairAction {
         }
     }
 
-    /// The repair of that name.
+    /// Parses a repair action from its name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|action| action.name() == name)
     }
 
-    /// What comes after it where it does not help.
+    /// Returns the repair to escalate to if this one does not help.
     pub fn next(self) -> Self {
         match self {
             Self::ResetGpu => Self::Reboot,
@@ -87,7 +88,7 @@ impl RepairAction {
         }
     }
 
-    /// Whether a pool has it made without asking.
+    /// Returns whether the pool performs this repair automatically.
     pub fn is_made_by(self, spec: &PoolSpec) -> bool {
         match spec.repair.as_slice() {
             [] => spec.auto_replace,
@@ -97,7 +98,7 @@ impl RepairAction {
 }
 
 impl NodeCommand {
-    /// The repair that it has an agent make, if it is one.
+    /// Returns the repair that this command performs, if any.
     pub fn repair(&self) -> Option<RepairAction> {
         let name = self.parameters.get("name")?;
         let is_diagnostic = self.command_type == NodeCommandType::RunDiagnostic;
@@ -106,18 +107,18 @@ impl NodeCommand {
 }
 
 impl FleetState {
-    /// What is done next for an unhealthy node to work again; none: nothing that comes before a replacement, which goes by the
-    /// reports that the node sends.
+    /// Returns the next repair for an unhealthy node. `None` leaves the node to the replacement
+    /// logic, which acts on its health reports.
     pub fn repair(&self, node: &Node) -> Option<Repair> {
-        let latched_at = node.health.latched_at.filter(|_| node.stands_unhealthy())?;
+        let latched_at = node.health.latched_at.filter(|_| node.has_unhealthy_verdict())?;
         let instance = self.instance_of(node);
         if self.level() == 0 || instance.is_some_and(|one| one.is_being_replaced()) {
             return None;
         }
-        let asked =
-            asked(&node.health).and_then(|(action, at)| self.asked_repair(node, action, at));
-        let failed = asked.filter(|repair| repair.step == RepairStep::Failed);
-        asked
+        let requested = requested(&node.health)
+            .and_then(|(action, at)| self.requested_repair(node, action, at));
+        let failed = requested.filter(|repair| repair.step == RepairStep::Failed);
+        requested
             .filter(|_| failed.is_none())
             .or_else(|| {
                 let spec = self.pool_spec(instance?.pool.as_str())?;
@@ -126,8 +127,8 @@ impl FleetState {
             .or(failed)
     }
 
-    /// The repair that an operator asked for.
-    fn asked_repair(&self, node: &Node, action: RepairAction, at: LogTime) -> Option<Repair> {
+    /// Returns the progress of a repair that an operator requested.
+    fn requested_repair(&self, node: &Node, action: RepairAction, at: LogTime) -> Option<Repair> {
         let step = match self.last_repair(node, at) {
             Some((made, state)) if state.is_open() => return running(node, made),
             Some((_, CommandState::Succeeded)) => Some(RepairStep::Done),
@@ -140,7 +141,7 @@ impl FleetState {
             .map(|step| Repair { action, step })
     }
 
-    /// The repair that follows from what rules and checks found.
+    /// Returns the repair that the findings of rules and checks require.
     fn ruled_repair(&self, node: &Node, spec: &PoolSpec, since: LogTime) -> Option<Repair> {
         let repairs_host = self.repairs_host_of(node) && node.health.leaves_at().is_none();
         let (wanted, event) = match wanted(&node.health) {
@@ -160,9 +161,11 @@ impl FleetState {
             Some((made, _)) => Some(made),
             None => {
                 let gpu = gpu_of(node, event);
-                // What was noted since another node reports the same GPU is kept under the node's name.
-                let told = self.repaired_before(&self.gpu_told_by(node, Arc::clone(&gpu)), since);
-                told.max(self.repaired_before(&gpu, since))
+                // While another node reports the same GPU, incidents are recorded under the node's
+                // id.
+                let by_record_key =
+                    self.repaired_before(&self.gpu_record_key(node, Arc::clone(&gpu)), since);
+                by_record_key.max(self.repaired_before(&gpu, since))
             }
         };
         let least = failed.map_or(wanted, |failed| wanted.max(failed.next()));
@@ -181,21 +184,22 @@ impl FleetState {
         step.map(|step| Repair { action: action.unwrap_or(RepairAction::Replace), step })
     }
 
-    /// The last repair that a node's agent was told to make since `since`, and what came of it.
+    /// Returns the node's last repair command since `since`, with its state.
     fn last_repair(&self, node: &Node, since: LogTime) -> Option<(RepairAction, CommandState)> {
         let commands = self.commands_of(node.id.as_str());
         let since = commands.iter().rev().filter(|command| command.issued_at >= since);
         since.filter_map(|command| Some((command.repair()?, command.state))).next()
     }
 
-    /// Whose record takes what a node tells of its GPU: the GPU's own, or the node's while another living node reports the same GPU.
-    /// One of the two is wrong, or lies, and must not harm the other's GPU. From level 1 on.
-    pub(crate) fn gpu_told_by(&self, node: &Node, gpu: Arc<str>) -> Arc<str> {
+    /// Returns the record key for a node's GPU reports. From level 1 on, this is the node id while
+    /// another live node reports the same GPU, so that a false report cannot harm the other node's
+    /// GPU.
+    pub(crate) fn gpu_record_key(&self, node: &Node, gpu: Arc<str>) -> Arc<str> {
         let is_shared = self.level() > 0 && self.nodes.is_gpu_shared(&node.id, &gpu);
         if is_shared { Arc::from(node.id.as_str()) } else { gpu }
     }
 
-    /// The greatest repair that was made for the same GPU lately: what was done did not last.
+    /// Returns the strongest recent repair of the GPU, which evidently did not last.
     fn repaired_before(&self, gpu: &str, since: LogTime) -> Option<RepairAction> {
         let record = self.gpu_record(gpu)?;
         let lately = record.incidents().iter().filter(|incident| {
@@ -204,7 +208,7 @@ impl FleetState {
             is_repair && incident.at < since && incident.at.plus_ms(REPAIR_HOLDS_MS) > since
         });
         let most = lately.filter_map(|incident| RepairAction::named(&incident.text)).max();
-        // A provider that returned the same bad GPU is told so once, and repairs the host again.
+        // If the provider returned the same faulty GPU, the host repair is requested once more.
         if self.host_repairs_before(gpu, since) == 1 {
             most.min(Some(RepairAction::Reboot))
         } else {
@@ -213,27 +217,28 @@ impl FleetState {
     }
 }
 
-/// A machine that restarts is silent meanwhile; one that is silent for another reason resets no GPUs.
+/// Returns a running repair. A lost node cannot reset GPUs, but silence is expected during a
+/// reboot.
 fn running(node: &Node, action: RepairAction) -> Option<Repair> {
-    let goes_on = !node.is_lost() || action >= RepairAction::Reboot;
-    goes_on.then_some(Repair { action, step: RepairStep::Running })
+    let continues = !node.is_lost() || action >= RepairAction::Reboot;
+    continues.then_some(Repair { action, step: RepairStep::Running })
 }
 
-/// What rules and checks found, as the events that they decided on; none: a check.
+/// Returns the deciding event of each finding. A failed check yields `None`.
 fn findings(health: &Health) -> impl Iterator<Item = Option<&DecidingEvent>> {
     let others = health.also.iter().map(|finding| finding.event.as_deref());
     std::iter::once(health.event.as_deref()).chain(others)
 }
 
-/// The repair that an operator asked for last, and when.
-fn asked(health: &Health) -> Option<(RepairAction, LogTime)> {
+/// Returns the last repair that an operator requested, and its time.
+fn requested(health: &Health) -> Option<(RepairAction, LogTime)> {
     let event = health.events().filter(|event| !event.requested_by.is_empty()).last()?;
     let at = event.reported_at.map_or(0, |at| to_unix_ms(&at));
     Some((RepairAction::named(&event.action)?, LogTime::from_ms(at)))
 }
 
-/// The most that any finding asks for, with its event; none: nothing is known that would help. A check that fails, as for a GPU that is
-/// missing, says no more than that: a restart is what helps if anything does.
+/// Returns the strongest repair that any finding requests, with its event, or `None` if no known
+/// repair helps. A failed check, such as a missing GPU, implies a reboot.
 fn wanted(health: &Health) -> Option<(RepairAction, Option<&DecidingEvent>)> {
     let mut most = None;
     let by_rules =
@@ -248,7 +253,7 @@ fn wanted(health: &Health) -> Option<(RepairAction, Option<&DecidingEvent>)> {
     most
 }
 
-/// How far a drained node's repair can go on.
+/// Returns the repair step that the node's scheduling state allows.
 fn step(node: &Node, by_operator: bool) -> Option<RepairStep> {
     match node.administrative {
         SchedulingState::Active => Some(RepairStep::Due),
@@ -260,7 +265,7 @@ fn step(node: &Node, by_operator: bool) -> Option<RepairStep> {
         SchedulingState::Cordoned if by_operator || node.spare_since.is_some() => {
             Some(RepairStep::Due)
         }
-        // An operator keeps it out of service for something else.
+        // The node is out of service for an unrelated reason.
         SchedulingState::Cordoned | SchedulingState::Draining(_) | SchedulingState::Terminated => {
             None
         }
@@ -268,7 +273,7 @@ fn step(node: &Node, by_operator: bool) -> Option<RepairStep> {
 }
 
 impl Node {
-    /// Whether its agent may carry a repair out.
+    /// Returns whether the node's agent is allowed to perform `action`.
     pub fn allows_repair(&self, action: RepairAction) -> bool {
         let inventory = self.inventory();
         let labels = inventory.metadata.as_ref().map(|metadata| &metadata.labels);
@@ -277,7 +282,7 @@ impl Node {
     }
 }
 
-/// The GPU of an event by UUID; where the node has no such one, its id stands for it.
+/// Returns the UUID of the event's GPU, or the node id if the node has no such GPU.
 pub(crate) fn gpu_of(node: &Node, event: Option<&DecidingEvent>) -> Arc<str> {
     let Some(event) = event else { return Arc::from(node.id.as_str()) };
     let gpus = node.inventory().gpus;
@@ -287,12 +292,12 @@ pub(crate) fn gpu_of(node: &Node, event: Option<&DecidingEvent>) -> Arc<str> {
     }
 }
 
-/// The GPU that a node's verdict asks a repair for.
+/// Returns the GPU that the node's verdict requests a repair for.
 pub(crate) fn repaired_gpu(node: &Node) -> Arc<str> {
     gpu_of(node, wanted(&node.health).map_or(node.health.event.as_deref(), |(_, event)| event))
 }
 
-/// The GPU at an index, of those that a node has, by UUID, or else the node's id.
+/// Returns the UUID of the node's GPU at `index`, or the node id if there is none.
 pub(crate) fn gpu_at(node: &Node, gpus: &[GpuInfo], index: i32) -> Arc<str> {
     let gpu = gpus.iter().find(|gpu| gpu.index == index && !gpu.uuid.is_empty());
     Arc::from(gpu.map_or(node.id.as_str(), |gpu| gpu.uuid.as_str()))

@@ -1,4 +1,4 @@
-//! The restart of a machine by its provider, where its agent is silent and can be told nothing.
+//! Restart of a machine through its provider, used when the agent is unreachable.
 
 use crate::{
     model::{Liveness, Node, NodeCommand},
@@ -6,19 +6,20 @@ use crate::{
     state::FleetState,
 };
 
-/// The parameter of a command that its provider carries out; the agent answers for it once the machine is back.
+/// The parameter that marks a command as executed by the provider. The agent acknowledges the
+/// command after the restart.
 pub const BY_PROVIDER: (&str, &str) = ("by", "provider");
 
 impl NodeCommand {
-    /// Whether the provider carries it out.
+    /// Returns whether the provider executes this command.
     pub fn is_by_provider(&self) -> bool {
         self.parameters.get(BY_PROVIDER.0).is_some_and(|by| by == BY_PROVIDER.1)
     }
 }
 
 impl FleetState {
-    /// How far the restart of a lost node's machine has come; none: there is to be none. It is tried once: whoever falls silent again
-    /// while that is remembered, for a day, is replaced.
+    /// Returns the progress of a lost node's restart, or `None` if no restart applies. A restart is
+    /// tried once: a node that is lost again while the command is retained (one day) is replaced.
     pub fn restart(&self, node: &Node) -> Option<RepairStep> {
         let Liveness::Lost(_) = node.liveness else { return None };
         let instance = self.instance_of(node)?;
@@ -30,7 +31,7 @@ impl FleetState {
         let commands = self.commands_of(node.id.as_str());
         match commands.iter().rev().find(|command| command.is_by_provider()) {
             Some(last) => last.state.is_open().then_some(RepairStep::Running),
-            // Agents of old builds do not tell one boot from the next, and so could not say that it worked.
+            // Old agents report no boot id, so they cannot confirm that the restart worked.
             None => (!node.boot_id().is_empty()).then_some(RepairStep::Due),
         }
     }

@@ -1,4 +1,4 @@
-//! The pools that somebody may see and change, and what a fleet is to whoever has only some of them.
+//! Pool scopes, and the view of the fleet for a caller that is restricted to some pools.
 
 use std::sync::Arc;
 
@@ -9,34 +9,34 @@ use crate::{
     ids::PoolName,
     model::{
         Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope,
-        NodeHistory, Opening,
+        BreakerTrip, NodeHistory,
     },
     state::FleetState,
 };
 
-/// The pools that somebody may see and change: all, or those that it names.
+/// The pools that a caller may read and modify: either all pools or a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scope(Option<Arc<[PoolName]>>);
 
 impl Scope {
-    /// Those pools, in order and each once; without any: all.
+    /// Creates a scope from `pools`, sorted and deduplicated. An empty list means all pools.
     pub(crate) fn new(mut pools: Vec<PoolName>) -> Self {
         pools.sort_unstable();
         pools.dedup();
         Self((!pools.is_empty()).then(|| pools.into()))
     }
 
-    /// Whether it has all pools, and what belongs to none.
+    /// Returns whether the scope covers all pools and the resources outside any pool.
     pub fn is_all(&self) -> bool {
         self.0.is_none()
     }
 
-    /// The pools that it names; none: all.
+    /// Returns the listed pools. An empty slice means all pools.
     pub fn pools(&self) -> &[PoolName] {
         self.0.as_deref().unwrap_or_default()
     }
 
-    /// Whether it has what belongs to `pool`; an empty name is no pool.
+    /// Returns whether the scope covers `pool`. An empty name means a resource outside any pool.
     pub fn has(&self, pool: &str) -> bool {
         let named = self.0.as_ref();
         named.is_none_or(|pools| pools.binary_search_by(|one| one.as_str().cmp(pool)).is_ok())
@@ -44,7 +44,8 @@ impl Scope {
 }
 
 impl FleetState {
-    /// The pool of a subject as events name it, like `node/<id>`; none: it belongs to none, or is not there.
+    /// Returns the pool of an event subject such as `node/<id>`, or `None` if the subject is
+    /// unknown or has no pool.
     pub fn pool_of<'a>(&'a self, subject: &'a str) -> Option<&'a str> {
         match subject.split_once('/')? {
             ("pool", name) => Some(name),
@@ -62,8 +63,9 @@ impl FleetState {
         quarantine.pool.as_ref().or_else(instance)
     }
 
-    /// The same fleet to whoever has `scope`: nothing that belongs to another pool is there, so that no list, count or error can tell
-    /// of it. The journal is whole: each event names its pool. Costs as much as the scope is large.
+    /// Returns a copy of the state restricted to `scope`, so that no list, count or error can
+    /// reveal other pools. The event log is not filtered, but each event names its pool. The cost
+    /// is proportional to the scope's size.
     #[must_use]
     pub fn within(&self, scope: &Scope) -> Self {
         if scope.is_all() {
@@ -99,17 +101,17 @@ impl FleetState {
                 within.alerts.insert(Arc::clone(key), Arc::clone(alert));
             }
         }
-        within.backoffs = self.backoffs_met_by(&within);
+        within.backoffs = self.backoffs_caused_by(&within);
         for (uuid, quarantine) in &self.given_up_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {
                 within.given_up_gpus.insert(Arc::clone(uuid), quarantine.clone());
             }
         }
         for (key, breaker) in &self.breakers {
-            if key.scope == BreakerScope::Pool && within.is_told_of(key) {
+            if key.scope == BreakerScope::Pool && within.is_affected_by(key) {
                 within.breakers.insert(key.clone(), Arc::clone(breaker));
-            } else if within.is_told_of(key) {
-                within.breakers.insert(key.clone(), Arc::new(without_words(breaker)));
+            } else if within.is_affected_by(key) {
+                within.breakers.insert(key.clone(), Arc::new(redacted(breaker)));
             }
         }
         for (key, remark) in &self.rule_remarks {
@@ -131,9 +133,9 @@ impl FleetState {
             into.instances.insert(Arc::clone(instance));
         }
         for node in self.nodes.in_pool(name.as_str()) {
-            into.nodes.show(Arc::clone(node));
+            into.nodes.insert_without_gpu_index(Arc::clone(node));
             if let Some(seen) = self.nodes.last_seen(node.number) {
-                into.nodes.see(node.number, seen, self.level);
+                into.nodes.record_heartbeat(node.number, seen, self.level);
             }
             let came = |history: &&Arc<NodeHistory>| {
                 history.events().first().is_some_and(|event| event.at >= node.pool_since)
@@ -148,8 +150,8 @@ impl FleetState {
         }
     }
 
-    /// The pauses after refusals that the orders of `within` met themselves, as if nobody else had been refused.
-    fn backoffs_met_by(&self, within: &Self) -> OrdMap<BackoffKey, Backoff> {
+    /// Returns the backoffs that launches in `within` caused, counting only their failures.
+    fn backoffs_caused_by(&self, within: &Self) -> OrdMap<BackoffKey, Backoff> {
         let mut met = OrdMap::new();
         for refused in within.instances.iter().filter(|one| is_refusal(one.failure)) {
             let key = BackoffKey {
@@ -164,9 +166,9 @@ impl FleetState {
         met
     }
 
-    /// Whatever stops losses and replacements of what is here has to be told: the fleet's breaker, those of its pools and of the
-    /// zones of its nodes.
-    fn is_told_of(&self, key: &BreakerKey) -> bool {
+    /// Returns whether a breaker affects this view: the fleet breaker, or one for a visible pool or
+    /// zone.
+    fn is_affected_by(&self, key: &BreakerKey) -> bool {
         match key.scope {
             BreakerScope::Fleet => true,
             BreakerScope::Pool => self.pools.contains_key(&*key.name),
@@ -177,7 +179,7 @@ impl FleetState {
     }
 }
 
-/// Whether a provider is left alone for a while after an order that failed so.
+/// Returns whether this kind of launch failure starts a provider backoff.
 fn is_refusal(kind: FailureKind) -> bool {
     [
         FailureKind::Capacity,
@@ -189,10 +191,11 @@ fn is_refusal(kind: FailureKind) -> bool {
     .contains(&kind)
 }
 
-/// That a breaker which others share is open, and since when, but not what was counted among them or said of them.
-fn without_words(breaker: &Breaker) -> Breaker {
+/// Returns a shared breaker with its counts, reasons and actor redacted. Its state and times are
+/// kept.
+fn redacted(breaker: &Breaker) -> Breaker {
     let reason: Arc<str> = Arc::from("too many nodes are in trouble, some of them of other pools");
-    let opening = breaker.opening.as_ref().map(|opening| Opening {
+    let opening = breaker.opening.as_ref().map(|opening| BreakerTrip {
         reason: Arc::clone(&reason),
         counts: BreakerCounts::default(),
         ..opening.clone()

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{NotifierSpec, Settings};
 
-/// What holds where no configuration says otherwise; the numbers are those of the configuration contract.
+/// Returns the default settings, as the configuration contract specifies them.
 pub(crate) fn default_settings() -> Settings {
     Settings {
         heartbeat_interval_ms: 30_000,
@@ -8,7 +8,8 @@ pub(crate) fn default_settings() -> Settings {
         health_check_interval_ms: 60_000,
         autoscale_interval_ms: 30_000,
         enabled_health_checks: ["boot", "nvml", "xid"].map(str::to_owned).to_vec(),
-        // Eight H100 take up to 25 minutes at Lambda. Source: github.com/dstackai/dstack, issue 2342.
+        // An 8x H100 machine takes up to 25 minutes to boot at Lambda. Source:
+        // github.com/dstackai/dstack, issue 2342.
         boot_timeout_ms: 2_700_000,
         registration_timeout_ms: 600_000,
         stale_check_interval_ms: 60_000,
@@ -36,7 +37,7 @@ pub(crate) fn default_settings() -> Settings {
     }
 }
 
-/// Settings as they hold: whatever is 0 or absent is the default.
+/// Returns the effective settings, with defaults in place of zero or absent values.
 pub(crate) fn effective(given: &Settings) -> Settings {
     let default = default_settings();
     let or = |given: u64, default: u64| if given == 0 { default } else { given };
@@ -56,7 +57,7 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         ),
         autoscale_interval_ms: or(given.autoscale_interval_ms, default.autoscale_interval_ms),
         enabled_health_checks: given.enabled_health_checks.clone(),
-        // Before this setting existed, operators raised the registration timeout for slow boots.
+        // Older configurations allow for slow boots with a long registration timeout.
         boot_timeout_ms: or(
             given.boot_timeout_ms,
             default.boot_timeout_ms.max(registration_timeout_ms),
@@ -92,7 +93,7 @@ pub(crate) fn effective(given: &Settings) -> Settings {
             given.losses_a_minute_percent,
             default.losses_a_minute_percent,
         ),
-        // Half of the time that an agent has to register, and a fifth.
+        // These default to one half and one fifth of the registration timeout.
         min_ready_ms: or(given.min_ready_ms, registration_timeout_ms / 2),
         launch_backoff_ms: or(given.launch_backoff_ms, registration_timeout_ms / 5),
         shared_agent_token_refused: given.shared_agent_token_refused,
@@ -103,9 +104,8 @@ pub(crate) fn effective(given: &Settings) -> Settings {
 mod tests {
     use super::*;
 
-    /// A time-out of 0 would declare every node lost at once.
     #[test]
-    fn zero_means_the_default() {
+    fn zero_settings_fall_back_to_defaults() {
         let effective_zero =
             effective(&Settings { heartbeat_interval_ms: 10_000, ..Settings::default() });
         assert_eq!(effective_zero.heartbeat_timeout_ms, 30_000);

@@ -1,7 +1,8 @@
 //! Warm spares: machines beyond a pool's target that are cordoned until the pool lacks a node.
 //!
-//! Only the counts matter. A spare steps in while fewer nodes are in service than the target, and a node becomes a spare while
-//! there are more. So the repaired or replaced machine is the next spare.
+//! Only the counts matter. A spare is activated while fewer nodes than the target are in service,
+//! and a node becomes a spare while more are. A repaired or replacement machine therefore becomes
+//! the next spare.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,14 +15,15 @@ use crate::{
 };
 
 impl Node {
-    /// Whether it is a spare that could step in now.
+    /// Returns whether the node is a spare that can be activated immediately.
     pub fn is_ready_spare(&self) -> bool {
         let is_held =
             self.scheduler.as_ref().is_some_and(|status| !status.cordoned_by_others.is_empty());
         self.spare_since.is_some() && self.status() == NodeStatus::Cordoned && !is_held
     }
 
-    /// Whether it is a spare, or was one until its present drain. Such a node has no jobs.
+    /// Returns whether the node is a spare, or was one until its current drain. Such a node has no
+    /// jobs.
     pub(crate) fn is_idle_as_spare(&self) -> bool {
         let drains = matches!(self.administrative, crate::SchedulingState::Draining(_));
         self.spare_since.is_some() || (drains && self.spare_before_drain)
@@ -29,23 +31,24 @@ impl Node {
 }
 
 impl FleetState {
-    /// How many machines a pool should have: its target and its spares.
+    /// Returns a pool's desired size: its target plus its spares.
     pub fn wanted_size(&self, pool: &Pool) -> u32 {
         pool.target + self.wanted_spares(pool.name.as_str(), pool.target)
     }
 
-    /// How many spares a pool should have with that target. Work comes first: spares get what `max_nodes` leaves.
+    /// Returns a pool's desired spare count. Spares only use the room between `target` and
+    /// `max_nodes`.
     pub fn wanted_spares(&self, pool: &str, target: u32) -> u32 {
         let spec = self.pool_spec(pool).filter(|spec| !spec.retiring);
         spec.map_or(0, |spec| spec.spares.min(spec.max_nodes.saturating_sub(target)))
     }
 
-    /// The spares of a pool that could step in now, by id.
+    /// Returns the pool's spares that can be activated immediately, sorted by id.
     pub fn ready_spares<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
         self.inactive_in(pool).map(|(node, _)| node).filter(|node| node.is_ready_spare())
     }
 
-    /// How many nodes a pool has in service below its target.
+    /// Returns the pool's target minus its nodes in service.
     pub fn vacancies(&self, pool: &Pool) -> u32 {
         pool.target.saturating_sub(self.in_service(pool.name.as_str()))
     }
@@ -61,8 +64,8 @@ impl FleetState {
         lacking.min(self.in_service(name).saturating_sub(pool.target))
     }
 
-    /// The pool that gives `pool` a spare now, if any, and the machine that it gets in exchange. With the exchange both pools
-    /// keep their size, so that a pool at its maximum can take a spare.
+    /// Returns the pool that can lend `pool` a spare, and the instance that it receives in
+    /// exchange. The exchange keeps both sizes constant, so a pool at its maximum can still borrow.
     pub fn shared_spare(&self, pool: &Pool) -> Option<(&Arc<Pool>, Option<&Arc<Instance>>)> {
         let name = pool.name.as_str();
         let spec = self.pool_spec(name)?;
@@ -91,7 +94,7 @@ impl FleetState {
         (exchanged.is_some() || has_room).then_some((lender, exchanged))
     }
 
-    /// The spares of a pool as operators see them; none: it has none and never had any.
+    /// Returns the API form of a pool's spares, or `None` if the pool never had any.
     pub fn spares_info(&self, pool: &Pool, now: LogTime) -> Option<SparesInfo> {
         let name = pool.name.as_str();
         if pool.spare_totals.is_none() && self.pool_spec(name)?.spares == 0 {
@@ -113,7 +116,7 @@ impl FleetState {
         })
     }
 
-    /// Ends a node's time as a spare, and books what that time cost.
+    /// Clears a node's spare status and adds its idle cost to the pool's totals.
     pub(crate) fn end_spare(&mut self, node: &Node) {
         if node.spare_since.is_none() {
             return;
@@ -125,7 +128,7 @@ impl FleetState {
         self.nodes.update(node.id.as_str(), |record| record.spare_since = None);
     }
 
-    /// The totals of a node's pool.
+    /// Returns the spare totals of the node's pool.
     pub(crate) fn spare_totals_mut(
         &mut self,
         node: &Node,
@@ -144,12 +147,13 @@ impl FleetState {
         self.pool_counts(pool).running.saturating_sub(count(self.inactive_in(pool)))
     }
 
-    /// The nodes on a pool's running machines that are not active. They have an index, so a healthy pool is never walked.
+    /// Returns the inactive nodes on a pool's running instances. An index avoids scanning healthy
+    /// nodes.
     fn inactive_in<'a>(
         &'a self,
         pool: &str,
     ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
-        self.nodes_wanting_attention()
+        self.inactive_nodes()
             .filter(move |node| {
                 !node.is_gone() && node.pool.as_ref().is_some_and(|own| own.as_str() == pool)
             })
@@ -158,7 +162,7 @@ impl FleetState {
     }
 }
 
-/// What the spares of a pool cost and saved, in one line.
+/// Formats a one-line summary of the cost and benefit of a pool's spares.
 pub fn spares_summary(info: &SparesInfo) -> String {
     let SparesInfo { wanted, ready, activations, .. } = info;
     let [an_hour, idle] = [info.cents_an_hour, info.idle_cents]
@@ -169,7 +173,7 @@ pub fn spares_summary(info: &SparesInfo) -> String {
     )
 }
 
-/// The sum, rounded to whole cents.
+/// Sums nanodollar amounts and rounds to whole cents.
 fn cents(nano_dollars: impl Iterator<Item = u64>) -> u64 {
     const CENT: u64 = 10_000_000;
     nano_dollars.fold(CENT / 2, u64::saturating_add) / CENT

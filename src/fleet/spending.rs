@@ -1,4 +1,5 @@
-//! What machines cost, by day. Of those that run it is reckoned when somebody asks; of those that ended it is kept.
+//! Daily instance costs. Costs are computed on demand for running instances and stored for
+//! terminated ones.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,14 +9,15 @@ use crate::{
     time::LogTime,
 };
 
-/// Days that are kept: 13 months.
+/// Retention of daily costs, in days: 13 months.
 pub(crate) const KEPT_DAYS: u32 = 396;
-/// Entries that one machine's end drops at most.
-const DROPPED_AT_ONCE: usize = 64;
+/// Maximum expired cost entries that one termination removes.
+const MAX_DROPPED_PER_CALL: usize = 64;
 
 impl FleetState {
-    /// Enters what a machine cost whose bill ends now, or ended at `ended_ms` if the provider says so. From level 1 on.
-    pub(crate) fn close_bill(&mut self, instance: &Instance, ended_ms: u64) {
+    /// Records the instance's final cost, up to the provider's `ended_ms` if set or else the log
+    /// time. Does nothing at level 0.
+    pub(crate) fn record_final_cost(&mut self, instance: &Instance, ended_ms: u64) {
         if self.level == 0 || instance.provider_ref.is_none() {
             return;
         }
@@ -26,23 +28,25 @@ impl FleetState {
             self.spending.insert(key, before.saturating_add(nano_dollars));
         }
         let oldest = self.log_time.day().saturating_sub(KEPT_DAYS);
-        let old = self.spending.keys().take_while(|key| key.day < oldest).take(DROPPED_AT_ONCE);
+        let old =
+            self.spending.keys().take_while(|key| key.day < oldest).take(MAX_DROPPED_PER_CALL);
         for key in old.cloned().collect::<Vec<_>>() {
             self.spending.remove(&key);
         }
     }
 
-    /// What was spent from `first` to `last`, days since 1 January 1970, each for its whole length or until `now`: billionths of a US
-    /// dollar by day, pool and provider. Nothing is known of before level 1, but for machines that ran then and still do.
+    /// Returns spending in nanodollars (USD) by day, pool and provider, for days `first` to `last`
+    /// (since the Unix epoch), up to `now`. Instances that terminated before level 1 are not
+    /// included.
     pub fn spending(&self, (first, last): (u32, u32), now: LogTime) -> BTreeMap<SpendingKey, u64> {
-        let is_asked = |key: &SpendingKey| (first..=last).contains(&key.day);
-        let ended = self.spent_since(first).filter(|(key, _)| is_asked(key));
+        let is_in_range = |key: &SpendingKey| (first..=last).contains(&key.day);
+        let ended = self.spent_since(first).filter(|(key, _)| is_in_range(key));
         let mut sums: BTreeMap<SpendingKey, u64> =
             ended.map(|(key, nano_dollars)| (key.clone(), *nano_dollars)).collect();
         for instance in self.billed_instances() {
             for (day, nano_dollars) in cost(instance, first, now) {
                 let key = key_of(instance, day);
-                if is_asked(&key) {
+                if is_in_range(&key) {
                     let sum = sums.entry(key).or_default();
                     *sum = sum.saturating_add(nano_dollars);
                 }
@@ -51,17 +55,17 @@ impl FleetState {
         sums
     }
 
-    /// What is on the books from a day on, the newest first.
+    /// Returns the stored costs from day `first` on, newest first.
     fn spent_since(&self, first: u32) -> impl Iterator<Item = (&SpendingKey, &u64)> {
         self.spending.iter().rev().take_while(move |(key, _)| key.day >= first)
     }
 
-    /// Machines that cost money now.
+    /// Returns the instances that are being billed.
     pub fn billed_instances(&self) -> impl Iterator<Item = &Arc<Instance>> {
         self.instances.iter().filter(|one| is_billed(one))
     }
 
-    /// The same of a pool.
+    /// Returns the pool's instances that are being billed.
     pub fn billed_in_pool<'a>(
         &'a self,
         pool: &str,
@@ -69,7 +73,7 @@ impl FleetState {
         self.instances.in_pool(pool).filter(|one| is_billed(one))
     }
 
-    /// What a pool has spent since the month of `now` began, in US dollars.
+    /// Returns a pool's spending since the start of the month of `now`, in US dollars.
     pub fn spent_this_month(&self, pool: &str, now: LogTime) -> f64 {
         let first = now.first_day_of_month();
         let ended = self.spent_since(first).filter(|(key, _)| key.pool.as_str() == pool);
@@ -80,18 +84,18 @@ impl FleetState {
     }
 }
 
-/// Whether a machine costs money now, as far as anybody knows.
+/// Returns whether the instance is presumed to be billed.
 fn is_billed(instance: &Instance) -> bool {
     instance.provider_ref.is_some() && instance.may_have_machine()
 }
 
-/// Billionths as US dollars.
+/// Converts nanodollars to US dollars.
 #[allow(clippy::cast_precision_loss, reason = "a cent of ninety million dollars is still exact")]
 pub fn dollars(nano_dollars: u64) -> f64 {
     nano_dollars as f64 / 1e9
 }
 
-/// By day, from day `first` on.
+/// Returns the instance's cost per day, from day `first` to `until`.
 fn cost(instance: &Instance, first: u32, until: LogTime) -> impl Iterator<Item = (u32, u64)> {
     let earliest = LogTime::of_day(first.max(until.day().saturating_sub(KEPT_DAYS)));
     cost_by_day(instance.price_per_hour, (instance.rented_from().max(earliest), until))

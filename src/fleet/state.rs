@@ -11,52 +11,52 @@ use crate::{
     audit::Audit,
     codec::{CheckedEnvelope, check_envelope},
     event::Context,
+    idempotency_table::{IdempotencyTable, Lookup, RequestId, StoredOutcome},
     ids::{CommandId, PoolName, SessionId},
     journal::Journal,
     model::{
         Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerKey, Pool, PoolMetrics, Quarantine,
-        RuleRemark, RuleRemarkKey, SpendingKey, Token,
+        RuleNotice, RuleNoticeKey, SpendingKey, Token,
     },
     outcome::{Applied, ApplyFault, Refusal},
     proposal,
-    request_table::{Lookup, Remembered, RequestId, RequestTable},
     settings::default_settings,
     table::{CommandTable, GpuRecordTable, HistoryTable, InstanceTable, NodeTable},
     text::SharedTexts,
     time::LogTime,
 };
 
-/// How many outdated outcomes each new one displaces, so that the table shrinks without a sweep.
+/// Expired outcomes removed per insert, so that the idempotency table shrinks without a sweep.
 const EXPIRED_PER_INSERT: usize = 4;
 
 /// One leader's tenure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Session {
-    /// The log index of its opening entry; 0: none was ever opened.
+    /// The log index of the session's opening entry, or 0 if no session was ever opened.
     pub id: SessionId,
     /// The replica that leads.
     pub replica: Arc<str>,
-    /// Tells two starts of that replica apart.
+    /// Distinguishes process starts of the same replica.
     pub boot_id: Arc<str>,
-    /// When it was opened.
+    /// The time at which the session was opened.
     pub opened_at: LogTime,
 }
 
-/// Everything that the replicas agree on. A clone shares all of it and costs next to nothing, so that
-/// readers and snapshots never hold up writes.
+/// The replicated state. Clones share structure and are cheap, so readers and snapshots never block
+/// writes.
 #[derive(Clone)]
 pub struct FleetState {
     pub(crate) log_time: LogTime,
     pub(crate) session: Session,
-    /// By which rules entries count.
+    /// The feature level, which selects the rules for applying entries.
     pub(crate) level: u32,
-    /// With which every machine is labelled; empty: the id of the group.
+    /// The label value on every machine of the fleet. Empty means the group id.
     pub(crate) machine_tag: Arc<str>,
-    /// Some: the fleet stands still until an operator has looked.
+    /// Set while the fleet is in adopt mode, awaiting an operator's review.
     pub(crate) adoption: Option<Adoption>,
-    /// When the fleet was last restored from a snapshot, by the restorer's wall clock; 0: never.
+    /// The time of the last restore from a snapshot, by the restoring host's wall clock, or 0.
     pub(crate) restored_ms: u64,
-    /// When a group was restored that manages the machines since; 0: there is none.
+    /// The restore time of another group that has taken over the machines, or 0 if there is none.
     pub(crate) superseded_ms: u64,
     pub(crate) spec: Option<Arc<FleetSpec>>,
     /// The specification's settings with defaults filled in.
@@ -66,33 +66,33 @@ pub struct FleetState {
     pub(crate) nodes: NodeTable,
     pub(crate) instances: InstanceTable,
     pub(crate) pools: OrdMap<PoolName, Arc<Pool>>,
-    /// Of known pools only.
+    /// Pushed metrics, for configured pools only.
     pub(crate) pool_metrics: OrdMap<PoolName, PoolMetrics>,
     pub(crate) commands: CommandTable,
     pub(crate) backoffs: OrdMap<BackoffKey, Backoff>,
-    /// GPUs that were given up on, by UUID.
+    /// Quarantined GPUs, by UUID.
     pub(crate) given_up_gpus: OrdMap<Arc<str>, Quarantine>,
-    /// What happened to GPUs. Empty at level 0.
+    /// GPU incident history. Empty at level 0.
     pub(crate) gpu_records: GpuRecordTable,
-    /// By the public part of their secrets.
+    /// API tokens, by id (the public part of the token).
     pub(crate) tokens: OrdMap<Arc<str>, Arc<Token>>,
-    /// Those that were opened or overridden.
+    /// Breakers that were opened or overridden.
     pub(crate) breakers: OrdMap<BreakerKey, Arc<Breaker>>,
     /// Health events of known nodes.
     pub(crate) histories: HistoryTable,
-    /// What the journal has of rules that decided nothing.
-    pub(crate) rule_remarks: OrdMap<RuleRemarkKey, RuleRemark>,
-    pub(crate) requests: RequestTable,
+    /// Recently logged notices about shadowed or failed health rules, kept to suppress duplicates.
+    pub(crate) rule_remarks: OrdMap<RuleNoticeKey, RuleNotice>,
+    pub(crate) requests: IdempotencyTable,
     pub(crate) journal: Journal,
-    /// What people and programs did. Empty at level 0.
+    /// The audit log. Empty at level 0.
     pub(crate) audit: Audit,
-    /// The last fleet event that observers were told; 0: none ever was.
+    /// The index of the last fleet event delivered to observers, or 0 if none was.
     pub(crate) observed_event_index: u64,
-    /// The newest good backup by schedule.
+    /// The newest successful scheduled backup.
     pub(crate) last_backup: Option<Arc<RecordBackup>>,
-    /// What ended machines cost, in billionths of a US dollar. Empty at level 0.
+    /// Costs of terminated instances, in nanodollars (USD). Empty at level 0.
     pub(crate) spending: OrdMap<SpendingKey, u64>,
-    /// What wants a person, by key. Empty at level 0.
+    /// Firing alerts, by key. Empty at level 0.
     pub(crate) alerts: OrdMap<Arc<str>, Arc<Alert>>,
     pub(crate) texts: SharedTexts,
 }
@@ -124,7 +124,7 @@ impl Default for FleetState {
             breakers: OrdMap::new(),
             histories: HistoryTable::default(),
             rule_remarks: OrdMap::new(),
-            requests: RequestTable::default(),
+            requests: IdempotencyTable::default(),
             journal: Journal::default(),
             audit: Audit::default(),
             observed_event_index: 0,
@@ -137,7 +137,7 @@ impl Default for FleetState {
 }
 
 impl fmt::Debug for FleetState {
-    /// The figures only: the records of a fleet do not belong into a log line.
+    /// Prints a summary only, because the records are too large for a log line.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter
             .debug_struct("FleetState")
@@ -154,16 +154,17 @@ impl fmt::Debug for FleetState {
 impl FleetState {
     /// Applies the log entry at `index`, whose payload is an encoded `Envelope`.
     ///
-    /// The same entries in the same order make the same state and the same outcomes on every replica. A
-    /// rejected proposal leaves every record as it was; only LogTime moves, its request is remembered, and
-    /// a refused transition of an instance is journalled.
+    /// The same sequence of entries yields the same state and outcomes on every replica. A rejected
+    /// proposal changes no record. It only advances the log time, stores the request's outcome, and
+    /// logs an event for an invalid instance transition.
     ///
     /// # Errors
     ///
-    /// An entry that this build does not understand: the replica must stop.
+    /// Fails if this build does not understand the entry. The replica must then stop.
     pub fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Applied, ApplyFault> {
         let envelope = check_envelope(index, payload)?;
-        // The opening of a session tells time by a majority's clocks, not by its opener's.
+        // A session's opening entry is stamped from the clocks of a majority, not the leader's
+        // alone.
         self.log_time = self.log_time.max(LogTime::from_ms(envelope.stamp_ms()));
         let request_id = envelope.request_id().to_owned();
         let (actor, token_id) = (envelope.actor.clone(), envelope.token_id.clone());
@@ -175,10 +176,10 @@ impl FleetState {
             Err(refusal) => self.refuse(refusal, &mut context),
         };
         let events = context.take_events();
-        Ok(Applied { outcome, events: self.journal_all(events) })
+        Ok(Applied { outcome, events: self.log_events(events) })
     }
 
-    /// The checks that come before every verb: not too late, not fenced, not answered before.
+    /// Checks the deadline, session fence, token and request id, then applies the proposal.
     fn admit(
         &mut self,
         envelope: CheckedEnvelope,
@@ -217,7 +218,8 @@ impl FleetState {
             Err(refusal) => return Err(refusal),
         };
         let encoded: Arc<[u8]> = Arc::from(outcome.encode_to_vec());
-        self.requests.insert(id, Remembered { payload_hash, at: self.log_time, outcome: encoded });
+        self.requests
+            .insert(id, StoredOutcome { payload_hash, at: self.log_time, outcome: encoded });
         Ok(outcome)
     }
 
@@ -242,10 +244,10 @@ impl FleetState {
         )))
     }
 
-    /// A replica that is behind admits whoever it does not know to be out; the log does not.
+    /// Rejects a revoked or expired token, which a lagging replica may have accepted.
     fn check_token(&self, id: &str) -> Result<(), Refusal> {
-        let is_in = |token: &Arc<Token>| !token.is_expired(self.log_time);
-        if id.is_empty() || self.tokens.get(id).is_some_and(is_in) {
+        let is_valid = |token: &Arc<Token>| !token.is_expired(self.log_time);
+        if id.is_empty() || self.tokens.get(id).is_some_and(is_valid) {
             return Ok(());
         }
         Err(Refusal::revoked(format!(
@@ -283,7 +285,7 @@ impl FleetState {
         Outcome { result: Some(outcome::Result::Accepted(accepted)) }
     }
 
-    /// A refusal is journalled where it asks for that, but not again and again.
+    /// Builds a rejection outcome and logs its event, unless that repeats the previous event.
     fn refuse(&self, refusal: Refusal, context: &mut Context<'_>) -> Outcome {
         debug_assert!(!context.has_events(), "validate first, then mutate");
         if let Some(event) = refusal.event
@@ -294,11 +296,11 @@ impl FleetState {
         Outcome { result: Some(outcome::Result::Rejection(refusal.rejection)) }
     }
 
-    fn journal_all(&mut self, events: Vec<FleetEvent>) -> Vec<Arc<FleetEvent>> {
-        events.into_iter().map(|event| self.keep_event(event)).collect()
+    fn log_events(&mut self, events: Vec<FleetEvent>) -> Vec<Arc<FleetEvent>> {
+        events.into_iter().map(|event| self.log_event(event)).collect()
     }
 
-    fn keep_event(&mut self, mut event: FleetEvent) -> Arc<FleetEvent> {
+    fn log_event(&mut self, mut event: FleetEvent) -> Arc<FleetEvent> {
         if self.level == 0 {
             event.pool.clear();
             return self.journal.append(event);
@@ -311,7 +313,7 @@ impl FleetState {
         event
     }
 
-    /// A command id that no command bears.
+    /// Validates a command id and checks that it is unused.
     pub(crate) fn unused_command_id(&self, id: &str) -> Result<CommandId, Refusal> {
         let id = CommandId::new(id).map_err(Refusal::from)?;
         if self.commands.get(id.as_str()).is_some() {
@@ -323,12 +325,13 @@ impl FleetState {
     }
 }
 
-/// Whether a retry would be told the same. A stale proposal is made again, judged anew, under the same id.
+/// Returns whether a retry should get the same rejection. A stale proposal is instead rebuilt and
+/// evaluated again under the same id.
 fn is_final(refusal: &Refusal) -> bool {
     refusal.rejection.code() != navarch_proto::fleet::RejectionCode::Stale
 }
 
-fn decode_outcome(remembered: &Remembered) -> Outcome {
-    // The bytes are our own encoding; a state that holds others does not load.
+fn decode_outcome(remembered: &StoredOutcome) -> Outcome {
+    // Decoding cannot fail: this crate encoded the bytes, and snapshot loading validates them.
     Outcome::decode(&*remembered.outcome).unwrap_or_default()
 }

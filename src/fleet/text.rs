@@ -1,18 +1,19 @@
-//! Texts that many records share, and texts that are cut.
+//! String interning and truncation.
 
 use std::sync::Arc;
 
 use imbl::OrdSet;
 
-/// Distinct texts that are shared; more are stored record by record, so that invented ones cannot pile up.
+/// Maximum interned strings. Further strings are stored per record, so arbitrary input cannot grow
+/// the set.
 const MAX_SHARED: usize = 4096;
 
-/// One copy of the texts that thousands of records repeat (providers, regions, types, pools, actors).
+/// Interns strings that thousands of records repeat (providers, regions, types, pools, actors).
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SharedTexts(OrdSet<Arc<str>>);
 
 impl SharedTexts {
-    /// The shared copy of a text.
+    /// Returns the interned copy of a string.
     pub(crate) fn share(&mut self, text: &str) -> Arc<str> {
         if text.is_empty() {
             return Arc::default();
@@ -28,12 +29,12 @@ impl SharedTexts {
     }
 }
 
-/// The longest start of `text` that has at most `limit` bytes and ends between characters.
+/// Truncates `text` to at most `limit` bytes, at a character boundary.
 pub(crate) fn cut(text: &str, limit: usize) -> &str {
     &text[..text.floor_char_boundary(limit)]
 }
 
-/// A text as its record holds it; empty ones take no memory.
+/// Returns a truncated copy of `text` for storage. An empty string allocates nothing.
 pub(crate) fn stored(text: &str, limit: usize) -> Arc<str> {
     if text.is_empty() { Arc::default() } else { Arc::from(cut(text, limit)) }
 }
@@ -42,9 +43,8 @@ pub(crate) fn stored(text: &str, limit: usize) -> Arc<str> {
 mod tests {
     use super::*;
 
-    /// Without sharing, 200,000 nodes hold 200,000 copies of their pool's name.
     #[test]
-    fn equal_texts_are_one() {
+    fn equal_strings_share_one_allocation_and_interning_is_bounded() {
         let mut texts = SharedTexts::default();
         assert!(Arc::ptr_eq(&texts.share("pool-a"), &texts.share("pool-a")));
         for number in 0..10_000 {
@@ -53,9 +53,8 @@ mod tests {
         assert_eq!(texts.0.len(), MAX_SHARED);
     }
 
-    /// Cutting inside a character would panic in apply, on every replica at once.
     #[test]
-    fn cuts_between_characters() {
+    fn truncation_respects_character_boundaries() {
         assert_eq!(cut("aä", 2), "a");
         assert_eq!(cut("aä", 3), "aä");
         assert_eq!(cut("a", 9), "a");

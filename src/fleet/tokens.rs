@@ -1,11 +1,11 @@
-//! Read-only queries of what admits people and programs.
+//! Read-only queries for API tokens.
 
 use std::sync::Arc;
 
 use crate::{model::Token, state::FleetState};
 
 impl FleetState {
-    /// The token of that public part.
+    /// Returns the token with this id (the public part of the token).
     pub fn token(&self, id: &str) -> Option<&Arc<Token>> {
         self.tokens.get(id)
     }

@@ -1,4 +1,4 @@
-//! Read-only queries. None scans the fleet but those that return all of it.
+//! Read-only queries. Only queries that return the whole fleet scan it.
 
 use std::sync::Arc;
 
@@ -8,14 +8,14 @@ use navarch_proto::{
 };
 
 use crate::{
+    idempotency_table::{Lookup, RequestId},
     ids::{NodeId, NodeNumber},
     limits::RETAIN_RULE_REMARKS_MS,
     model::{
         Adoption, Backoff, BackoffKey, GpuRecord, Instance, InstanceState, LastSeen, Node,
-        NodeCommand, NodeHistory, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RuleRemark,
-        RuleRemarkKey,
+        NodeCommand, NodeHistory, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RuleNotice,
+        RuleNoticeKey,
     },
-    request_table::{Lookup, RequestId},
     state::{FleetState, Session},
     time::LogTime,
 };
@@ -32,28 +32,29 @@ impl FleetState {
         self.log_time.as_ms()
     }
 
-    /// The leader's tenure that is open.
+    /// Returns the current leader session.
     pub fn session(&self) -> &Session {
         &self.session
     }
 
-    /// The cluster's id, with which every machine is labelled: that of the group, unless the fleet was restored
-    /// from a snapshot of another one.
+    /// Returns the cluster id that labels every machine. It is the group id, unless the fleet was
+    /// restored from another group's snapshot.
     pub fn cluster_id<'a>(&'a self, group_id: &'a str) -> &'a str {
         if self.machine_tag.is_empty() { group_id } else { &self.machine_tag }
     }
 
-    /// Some while a fleet that was restored from a snapshot stands still.
+    /// Returns the adoption record while a restored fleet is in adopt mode.
     pub fn adoption(&self) -> Option<Adoption> {
         self.adoption
     }
 
-    /// When the fleet was last restored from a snapshot, in milliseconds since the Unix epoch; 0: never.
+    /// Returns the time of the last snapshot restore in Unix milliseconds, or 0 if there was none.
     pub fn restored_ms(&self) -> u64 {
         self.restored_ms
     }
 
-    /// Why this group buys and ends nothing: another one manages its machines.
+    /// Returns an explanation if another group has taken over the machines. A superseded group
+    /// launches and terminates nothing.
     pub fn superseded(&self) -> Option<String> {
         (self.superseded_ms > 0).then(|| {
             format!(
@@ -64,22 +65,22 @@ impl FleetState {
         })
     }
 
-    /// The configuration as it was applied, providers and pools ordered by name; none: never configured.
+    /// Returns the applied configuration, if any, with providers and pools sorted by name.
     pub fn spec(&self) -> Option<&Arc<FleetSpec>> {
         self.spec.as_ref()
     }
 
-    /// The settings that hold, defaults filled in.
+    /// Returns the effective settings, including defaults.
     pub fn settings(&self) -> &Arc<Settings> {
         &self.settings
     }
 
-    /// Raised by each change of the configuration; 0: never configured.
+    /// Returns the configuration's revision, or 0 if none was ever applied.
     pub fn spec_revision(&self) -> u64 {
         self.spec_revision
     }
 
-    /// Raised by each change of the policy's text; a verdict carries it.
+    /// Returns the health policy's revision, which every verdict carries.
     pub fn policy_revision(&self) -> u64 {
         self.policy_revision
     }
@@ -87,12 +88,12 @@ impl FleetState {
 
 /// Nodes.
 impl FleetState {
-    /// One node.
+    /// Returns the node with this id.
     pub fn node(&self, id: &str) -> Option<&Arc<Node>> {
         self.nodes.get(id)
     }
 
-    /// The node that a digest's number names.
+    /// Returns the id of the node with this digest number.
     pub fn node_by_number(&self, number: NodeNumber) -> Option<&NodeId> {
         self.nodes.by_number(number)
     }
@@ -114,7 +115,7 @@ impl FleetState {
         self.nodes.iter()
     }
 
-    /// The nodes whose id is greater, by id: the next page.
+    /// Returns the nodes after `id`, sorted by id, for pagination.
     pub fn nodes_after<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
         self.nodes.after(id)
     }
@@ -137,30 +138,38 @@ impl FleetState {
         self.nodes.count_in_pool(pool)
     }
 
-    /// The nodes whose status is not active, by id.
-    pub fn nodes_wanting_attention(&self) -> impl Iterator<Item = &Arc<Node>> {
-        self.nodes.wanting_attention()
+    /// Returns the nodes whose status is not active, sorted by id.
+    pub fn inactive_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes.inactive()
     }
 
-    /// The nodes whose unhealthy verdict stands by `rule`, alone or with others, of `pool` or, if that is empty, of all;
-    /// those whose machine is gone are past it.
+    /// The old name of [`Self::inactive_nodes`].
+    #[deprecated(since = "0.3.0", note = "renamed to `inactive_nodes`")]
+    pub fn nodes_wanting_attention(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.inactive_nodes()
+    }
+
+    /// Returns the non-terminated nodes with an active unhealthy verdict that involves `rule`. An
+    /// empty `pool` means all pools.
     pub fn standing_verdicts<'a>(
         &'a self,
         rule: &'a str,
         pool: &'a str,
     ) -> impl Iterator<Item = &'a Arc<Node>> {
-        self.nodes.wanting_attention().filter(move |node| {
+        self.nodes.inactive().filter(move |node| {
             let of_pool = node.pool.as_ref().is_some_and(|name| name.as_str() == pool);
-            node.stands_unhealthy() && node.health.is_found_by(rule) && (pool.is_empty() || of_pool)
+            node.has_unhealthy_verdict()
+                && node.health.is_found_by(rule)
+                && (pool.is_empty() || of_pool)
         })
     }
 
-    /// When a node was last heard from, as of the last digest.
+    /// Returns a node's last heartbeat time, as of the last digest.
     pub fn last_seen(&self, number: NodeNumber) -> Option<LastSeen> {
         self.nodes.last_seen(number)
     }
 
-    /// When all nodes were last heard from, by number: what a new leader starts with.
+    /// Returns the last heartbeat times of all nodes, by number. A new leader starts from these.
     pub fn all_last_seen(&self) -> impl Iterator<Item = (NodeNumber, LastSeen)> {
         self.nodes.all_last_seen()
     }
@@ -168,36 +177,36 @@ impl FleetState {
 
 /// Health.
 impl FleetState {
-    /// The health events that a node reported lately; none: it reported none.
+    /// Returns a node's recent health events, if it reported any.
     pub fn history(&self, node: &str) -> Option<&Arc<NodeHistory>> {
         self.histories.get(node)
     }
 
-    /// How many health events are remembered of all nodes.
+    /// Returns the number of retained health events across all nodes.
     pub fn remembered_events(&self) -> usize {
         self.histories.events()
     }
 
-    /// How many health events there was no room for, or no longer.
+    /// Returns the number of health events dropped or evicted for lack of space.
     pub fn displaced_events(&self) -> u64 {
         self.histories.displaced()
     }
 
-    /// Whether the journal has a remark already, and wants no more of it for a while.
-    pub fn has_rule_remark(&self, key: &RuleRemarkKey, now: LogTime) -> bool {
+    /// Returns whether this rule notice was logged recently, so that a duplicate is suppressed.
+    pub fn has_rule_remark(&self, key: &RuleNoticeKey, now: LogTime) -> bool {
         let made = self.rule_remarks.get(key);
         made.is_some_and(|remark| remark.at.plus_ms(RETAIN_RULE_REMARKS_MS) > now)
     }
 
-    /// What the journal has of rules that decided nothing, of the last hour and a little longer.
-    pub fn rule_remarks(&self) -> impl Iterator<Item = (&RuleRemarkKey, &RuleRemark)> {
+    /// Returns the notices about shadowed or failed rules from roughly the last hour.
+    pub fn rule_remarks(&self) -> impl Iterator<Item = (&RuleNoticeKey, &RuleNotice)> {
         self.rule_remarks.iter()
     }
 }
 
 /// Instances.
 impl FleetState {
-    /// One instance.
+    /// Returns the instance with this id.
     pub fn instance(&self, id: &str) -> Option<&Arc<Instance>> {
         self.instances.get(id)
     }
@@ -207,7 +216,7 @@ impl FleetState {
         self.instances.by_ref(provider, provider_ref)
     }
 
-    /// An instance by our id or by the provider's, whichever it is.
+    /// Finds an instance by its Navarch id or its provider's machine id.
     pub fn find_instance(&self, either_id: &str) -> Option<&Arc<Instance>> {
         self.instances.get(either_id).or_else(|| self.instances.by_any_ref(either_id))
     }
@@ -217,7 +226,7 @@ impl FleetState {
         self.instances.iter()
     }
 
-    /// The instances whose id is greater, by id: the next page.
+    /// Returns the instances after `id`, sorted by id, for pagination.
     pub fn instances_after<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Arc<Instance>> {
         self.instances.after(id)
     }
@@ -245,13 +254,13 @@ impl FleetState {
         self.instances.count_in_state(state)
     }
 
-    /// How many of a provider's machines are not known to be gone.
+    /// Counts a provider's machines that are not confirmed terminated.
     pub fn machines_at(&self, provider: &str) -> u32 {
         self.instances.occupying(provider)
     }
 
-    /// The pause of a provider for a region and a type; it may be over. For an order that leaves the region to the provider,
-    /// those after bad machines count wherever they were bought.
+    /// Returns the backoff for a provider, region and instance type, which may have expired. If
+    /// `key` has no region, bad-GPU backoffs from every region apply.
     pub fn backoff(&self, key: &BackoffKey) -> Option<Backoff> {
         let exact = self.backoffs.get(key).copied();
         if !key.region.is_empty() {
@@ -264,24 +273,25 @@ impl FleetState {
         bad.map(|(_, backoff)| *backoff).chain(exact).max_by_key(|backoff| backoff.until)
     }
 
-    /// The GPUs that were given up on and that no machine may have yet, by UUID.
+    /// Returns the currently quarantined GPUs, sorted by UUID.
     pub fn given_up_gpus(&self) -> impl Iterator<Item = (&str, &QuarantinedGpu)> {
         let known = self.given_up_gpus.iter().map(|(uuid, known)| (&**uuid, &known.gpu));
         known.filter(|(_, gpu)| gpu.until > self.log_time)
     }
 
-    /// One of them.
+    /// Returns a GPU's quarantine record, if the quarantine is active.
     pub fn given_up_gpu(&self, uuid: &str) -> Option<&QuarantinedGpu> {
         let known = self.given_up_gpus.get(uuid).map(|known| &known.gpu);
         known.filter(|gpu| gpu.until > self.log_time)
     }
 
-    /// What happened to a GPU, by UUID; a node's id has what happened there and names no GPU. None: nothing.
+    /// Returns a GPU's incident history by UUID. Incidents that name no GPU are stored under the
+    /// node id.
     pub fn gpu_record(&self, gpu: &str) -> Option<&Arc<GpuRecord>> {
         self.gpu_records.get(gpu)
     }
 
-    /// All pauses after capacity failures; some may be over.
+    /// Returns all capacity backoffs, including expired ones.
     pub fn backoffs(&self) -> impl Iterator<Item = (&BackoffKey, Backoff)> {
         self.backoffs.iter().map(|(key, backoff)| (key, *backoff))
     }
@@ -289,7 +299,7 @@ impl FleetState {
 
 /// Pools.
 impl FleetState {
-    /// One pool.
+    /// Returns the pool with this name.
     pub fn pool(&self, name: &str) -> Option<&Arc<Pool>> {
         self.pools.get(name)
     }
@@ -299,12 +309,12 @@ impl FleetState {
         self.pools.values()
     }
 
-    /// What was told of a pool from outside; some of it may have expired.
+    /// Returns the metrics pushed for a pool. Some values may have expired.
     pub fn pool_metrics(&self, name: &str) -> PoolMetrics {
         self.pool_metrics.get(name).copied().unwrap_or_default()
     }
 
-    /// What a pool has.
+    /// Returns a pool's instance counts.
     pub fn pool_counts(&self, name: &str) -> PoolCounts {
         self.instances.counts(name)
     }
@@ -312,7 +322,7 @@ impl FleetState {
 
 /// Commands.
 impl FleetState {
-    /// One command.
+    /// Returns the command with this id.
     pub fn command(&self, id: &str) -> Option<&Arc<NodeCommand>> {
         self.commands.get(id)
     }
@@ -334,29 +344,31 @@ impl FleetState {
     }
 }
 
-/// The journal.
+/// The event log.
 impl FleetState {
     /// The fleet events after an index, oldest first, at most `limit`.
     pub fn events_since(&self, index: u64, limit: usize) -> impl Iterator<Item = &Arc<FleetEvent>> {
         self.journal.since(index, limit)
     }
 
-    /// What people and programs did after an index, oldest first; it is kept for longer than the rest of the journal.
+    /// Returns the audit events after `index`, oldest first. They are retained longer than other
+    /// events.
     pub fn audited_since(&self, index: u64) -> impl Iterator<Item = &Arc<FleetEvent>> {
         self.audit.since(index)
     }
 
-    /// The index of the newest event; 0: there was none.
+    /// Returns the index of the newest event, or 0 if there is none.
     pub fn last_event_index(&self) -> u64 {
         self.journal.next_index().saturating_sub(1)
     }
 
-    /// The index of the oldest event that is kept; one above the newest if none is.
+    /// Returns the index of the oldest retained event, or the next index if none is retained.
     pub fn first_event_index(&self) -> u64 {
         self.journal.first_index()
     }
 
-    /// The index of the last event that all observers were told; 0: there never was an observer.
+    /// Returns the index of the last event delivered to all observers, or 0 if there never was an
+    /// observer.
     pub fn observed_event_index(&self) -> u64 {
         self.observed_event_index
     }
@@ -364,7 +376,7 @@ impl FleetState {
 
 /// Outcomes of requests.
 impl FleetState {
-    /// Whether there is an outcome under that id, whatever the call was.
+    /// Returns whether an outcome is stored under this request id, even for a different payload.
     pub fn remembers(&self, key: &RequestKey) -> bool {
         let id = RequestId {
             request_id: Arc::from(key.request_id.as_str()),

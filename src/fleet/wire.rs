@@ -1,4 +1,4 @@
-//! The records as the public interface shows them.
+//! Conversion of records to API messages.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl Node {
-    /// As clients see it.
+    /// Converts the node to its API message.
     pub fn to_info(&self, last_seen: Option<LastSeen>) -> api::NodeInfo {
         let inventory = self.inventory();
         let scheduler = self.scheduler.as_deref().cloned().unwrap_or_default();
@@ -55,7 +55,7 @@ impl Node {
 }
 
 impl GpuIncident {
-    /// As clients see it, and as snapshots hold it.
+    /// Converts the incident to the message used by the API and by snapshots.
     pub fn to_message(&self) -> api::GpuIncident {
         api::GpuIncident {
             kind: self.kind.into(),
@@ -82,7 +82,7 @@ impl From<InstanceState> for api::InstanceState {
 }
 
 impl Instance {
-    /// As clients see it, without its pool's labels.
+    /// Converts the instance to its API message, without its pool's labels.
     pub fn to_info(&self) -> api::InstanceInfo {
         api::InstanceInfo {
             instance_id: self.id.to_string(),
@@ -118,7 +118,7 @@ impl From<CommandState> for api::CommandState {
 }
 
 impl NodeCommand {
-    /// As its agent gets it.
+    /// Converts the command to the message that the agent receives.
     pub fn to_message(&self) -> api::NodeCommand {
         api::NodeCommand {
             command_id: self.id.to_string(),
@@ -128,7 +128,7 @@ impl NodeCommand {
         }
     }
 
-    /// As operators see it.
+    /// Converts the command to its operator API message.
     pub fn to_info(&self) -> api::CommandInfo {
         api::CommandInfo {
             command_id: self.id.to_string(),
@@ -145,7 +145,7 @@ impl NodeCommand {
     }
 }
 
-/// How operators name a strategy.
+/// Returns the configuration name of an autoscaling strategy.
 fn strategy_name(autoscaling: Option<&Autoscaling>) -> &'static str {
     match autoscaling.and_then(|autoscaling| autoscaling.strategy.as_ref()) {
         None => "",
@@ -159,12 +159,12 @@ fn strategy_name(autoscaling: Option<&Autoscaling>) -> &'static str {
 }
 
 impl FleetState {
-    /// A node as clients see it, with when it was last heard from.
+    /// Returns a node's API message, including its last heartbeat time.
     pub fn node_info(&self, node: &Node) -> api::NodeInfo {
         node.to_info(self.last_seen(node.number))
     }
 
-    /// An instance as clients see it, with its pool's labels.
+    /// Returns an instance's API message, including its pool's labels.
     pub fn instance_info(&self, instance: &Instance) -> api::InstanceInfo {
         let labels = self.pool_spec(instance.pool.as_str()).map(|spec| spec.labels.clone());
         api::InstanceInfo {
@@ -173,7 +173,7 @@ impl FleetState {
         }
     }
 
-    /// A pool as operators see it. Goes through the pool's nodes.
+    /// Returns a pool's API message. This scans the pool's nodes.
     pub fn pool_info(&self, pool: &Pool) -> api::PoolInfo {
         let name = pool.name.as_str();
         let spec = self.pool_spec(name).cloned().unwrap_or_default();

@@ -1,28 +1,28 @@
-# The health policy that holds where none is configured. What XIDs mean: xid/catalogue.tsv.
+# The default health policy, used when none is configured. XIDs are described in xid/catalogue.tsv.
 version: v1
 
 metadata:
   name: built-in
-  description: What GPU errors mean where no health policy is configured.
+  description: The default classification of GPU errors.
 
 rules:
   - name: cloud-takes-machine
-    description: The cloud has told that it takes the machine back, or maintains its host.
+    description: The cloud has announced preemption of the machine or maintenance of its host.
     condition: has(event.metrics.notice)
     result: unhealthy
 
   - name: driver-wants-reboot
-    description: The driver requests a reboot. As a rule of its own, it also takes effect after an XID that needs only a reset.
+    description: The driver requests a reboot. As a separate rule, this also applies after an XID that needs only a reset.
     condition: event.xid.action == "reboot" && event.metrics.xid_code == 154
     result: unhealthy
 
   - name: fatal-xid
-    description: The GPU does not work again without a repair.
+    description: The GPU is unusable until it is repaired.
     condition: event.event_type == "xid" && event.xid.action in ["reset-gpu", "reboot", "replace"]
     result: unhealthy
 
   - name: other-xid
-    description: An error of the program that ran, or one that the GPU recovers from.
+    description: An application error, or an error that the GPU recovers from.
     condition: event.event_type == "xid"
     result: degraded
 
@@ -44,21 +44,21 @@ rules:
     result: unhealthy
 
   - name: gpu-wants-repair
-    description: The driver says that a GPU needs a reset or the machine a restart, or a broken memory row stays in use.
+    description: The driver reports that a GPU needs a reset or the machine a reboot, or row remapping has failed.
     condition: |
       (has(event.metrics.recovery_action) && event.metrics.recovery_action in [1, 2, 4, 6, 7])
         || has(event.metrics.row_remap_failed)
     result: unhealthy
 
   - name: repair-at-next-reset
-    description: Memory that is replaced at the next reset; the GPU works on.
+    description: Faulty memory will be remapped or retired at the next reset. The GPU remains usable.
     condition: |
       has(event.metrics.recovery_action) || has(event.metrics.row_remap_pending)
         || has(event.metrics.page_retirement_pending)
     result: degraded
 
   - name: double-bit-ecc
-    description: Memory errors that cannot be corrected.
+    description: Uncorrectable memory errors.
     condition: |
       event.event_type == "ecc_dbe"
         || (event.system == "DCGM_HEALTH_WATCH_MEM"
@@ -66,7 +66,7 @@ rules:
     result: unhealthy
 
   - name: many-single-bit-ecc
-    description: Corrected memory errors, but too many of them.
+    description: Too many corrected memory errors.
     condition: has(event.metrics.ecc_sbe_count) && event.metrics.ecc_sbe_count > 100
     result: degraded
 
@@ -78,24 +78,24 @@ rules:
     result: unhealthy
 
   - name: high-temperature
-    description: The GPU is slowing itself down.
+    description: The GPU is thermally throttled.
     condition: |
       (event.event_type == "thermal" || event.system == "DCGM_HEALTH_WATCH_THERMAL")
         && has(event.metrics.temperature) && event.metrics.temperature >= 85
     result: degraded
 
   - name: nvlink
-    description: Trouble between GPUs.
+    description: An NVLink error.
     condition: event.event_type == "nvlink" || event.system == "DCGM_HEALTH_WATCH_NVLINK"
     result: degraded
 
   - name: pcie
-    description: Trouble on the bus.
+    description: A PCIe error.
     condition: event.event_type == "pcie" || event.system == "DCGM_HEALTH_WATCH_PCIE"
     result: degraded
 
   - name: power
-    description: Trouble with power.
+    description: A power error.
     condition: event.event_type == "power" || event.system == "DCGM_HEALTH_WATCH_POWER"
     result: degraded
 
@@ -105,6 +105,6 @@ rules:
     result: degraded
 
   - name: nothing-known
-    description: Everything else.
+    description: Any other event.
     condition: "true"
     result: healthy

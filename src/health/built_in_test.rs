@@ -1,4 +1,4 @@
-//! The built-in policy against the facts that it must state.
+//! Tests of the built-in health policy.
 
 use std::sync::LazyLock;
 
@@ -13,7 +13,7 @@ const HEALTHY: HealthStatus = HealthStatus::Healthy;
 const DEGRADED: HealthStatus = HealthStatus::Degraded;
 const UNHEALTHY: HealthStatus = HealthStatus::Unhealthy;
 
-/// XIDs after which NVIDIA's catalogue wants a reset, a restart or a repair, whatever their message.
+/// XIDs for which NVIDIA's catalog requires a reset, restart or repair, regardless of the message.
 const FATAL: [u32; 20] =
     [46, 48, 54, 61, 62, 64, 74, 79, 95, 109, 110, 119, 120, 136, 140, 143, 151, 155, 156, 158];
 
@@ -36,9 +36,8 @@ fn judge(events: Vec<HealthEvent>) -> Verdict {
     policy.judge(&report).expect("within bounds")
 }
 
-/// Without it an XID could change its meaning, and a machine be kept or thrown away for nothing.
 #[test]
-fn every_xid() {
+fn fatal_xids_are_unhealthy_and_other_xids_are_degraded() {
     let policy = Policy::compile("", 0).expect("compiles");
     for xid in 0..=200 {
         let report = ReportHealthRequest {
@@ -52,7 +51,7 @@ fn every_xid() {
     }
 }
 
-/// Event type, watched system, metrics; what it must come to, and by which rule.
+/// A test case: event type, watched system, metrics, expected status and expected rule.
 type Row = (Type, System, &'static [(&'static str, &'static str)], HealthStatus, &'static str);
 
 const ROWS: [Row; 37] = [
@@ -101,38 +100,38 @@ const ROWS: [Row; 37] = [
     (Type::Unknown, System::Nvswitch, &[], HEALTHY, ""),
 ];
 
-/// Without it a threshold could be off by one, or an event without figures be taken for the worst.
 #[test]
-fn every_other_rule() {
+fn built_in_rules_match_at_their_thresholds() {
     for (kind, system, metrics, expected, rule) in ROWS {
         let verdict = judge(vec![event(kind, system, metrics)]);
-        let seen = (verdict.overall, verdict.rule.as_str());
-        assert_eq!(seen, (expected, rule), "{kind:?} {system:?} {metrics:?}");
+        let actual = (verdict.overall, verdict.rule.as_str());
+        assert_eq!(actual, (expected, rule), "{kind:?} {system:?} {metrics:?}");
         assert_eq!(verdict.events, expected);
         assert_eq!(verdict.failures, [], "{kind:?} {system:?} {metrics:?}");
     }
 }
 
-/// What the contract says of the built-in policy, in another language than the policy's.
-fn fact(kind: Type, system: System, metrics: &[(&str, &str)]) -> HealthStatus {
-    let figure = |wanted: &str| {
+/// Returns the status that the built-in policy must give. This is a reference implementation in
+/// Rust.
+fn expected_status(kind: Type, system: System, metrics: &[(&str, &str)]) -> HealthStatus {
+    let metric = |wanted: &str| {
         let found = metrics.iter().find(|(name, _)| *name == wanted);
         found.and_then(|(_, value)| value.parse::<f64>().ok())
     };
     if kind == Type::Xid {
-        let fatal = figure("xid_code")
+        let fatal = metric("xid_code")
             .is_some_and(|xid| FATAL.iter().any(|fatal| f64::from(*fatal) == xid));
         return if fatal { UNHEALTHY } else { DEGRADED };
     }
-    let above = |name: &str, limit: f64| figure(name).is_some_and(|value| value > limit);
+    let above = |name: &str, limit: f64| metric(name).is_some_and(|value| value > limit);
     let hot = |limit: f64| {
         (kind == Type::Thermal || system == System::Thermal)
-            && figure("temperature").is_some_and(|value| value >= limit)
+            && metric("temperature").is_some_and(|value| value >= limit)
     };
     if kind == Type::EccDbe || (system == System::Mem && above("ecc_dbe_count", 0.0)) {
         return UNHEALTHY;
     }
-    // Of an event that several rules match the first decides.
+    // When several rules match an event, the first rule wins.
     if above("ecc_sbe_count", 100.0) {
         return DEGRADED;
     }
@@ -144,11 +143,10 @@ fn fact(kind: Type, system: System, metrics: &[(&str, &str)]) -> HealthStatus {
     if hot(85.0) || links { DEGRADED } else { HEALTHY }
 }
 
-/// Without it a rule could be right alone and wrong beside the others, for a kind, a watch and figures that no single
-/// row above has together.
+/// Covers interactions between rules, which the cases in `ROWS` do not.
 #[test]
-fn every_kind_with_every_watch_and_figures() {
-    const FIGURES: [&[(&str, &str)]; 16] = [
+fn built_in_policy_matches_reference_for_all_types_systems_and_metrics() {
+    const METRIC_SETS: [&[(&str, &str)]; 16] = [
         &[],
         &[("xid_code", "79")],
         &[("xid_code", "78")],
@@ -169,9 +167,9 @@ fn every_kind_with_every_watch_and_figures() {
     let mut tried = 0;
     for kind in (0..=9).filter_map(|number| Type::try_from(number).ok()) {
         for system in (0..=11).filter_map(|number| System::try_from(number).ok()) {
-            for metrics in FIGURES {
+            for metrics in METRIC_SETS {
                 let verdict = judge(vec![event(kind, system, metrics)]);
-                let expected = fact(kind, system, metrics);
+                let expected = expected_status(kind, system, metrics);
                 assert_eq!(verdict.overall, expected, "{kind:?} {system:?} {metrics:?}");
                 assert_eq!(verdict.failures, [], "{kind:?} {system:?} {metrics:?}");
                 tried += 1;
@@ -181,18 +179,15 @@ fn every_kind_with_every_watch_and_figures() {
     assert_eq!(tried, 10 * 12 * 16);
 }
 
-/// Without it numbers that this version does not know could be refused, or be taken for something
-/// else.
 #[test]
-fn numbers_from_the_future_are_unknown() {
+fn unknown_event_type_and_system_numbers_are_healthy() {
     let future = HealthEvent { event_type: 99, system: -5, ..HealthEvent::default() };
     let verdict = judge(vec![future]);
     assert_eq!((verdict.overall, verdict.failures), (HEALTHY, vec![]));
 }
 
-/// Without it one healthy event could outweigh a broken GPU, or the reason name the wrong one.
 #[test]
-fn the_worst_of_many_decides() {
+fn worst_event_determines_the_verdict() {
     let mut fatal = event(Type::Xid, System::Unknown, &[("xid_code", "79")]);
     fatal.gpu_index = 3;
     fatal.message = "fallen off\nthe bus".to_owned();
@@ -211,13 +206,12 @@ fn the_worst_of_many_decides() {
     assert_eq!(result.timestamp.expect("a time").seconds, 1_700_000_000);
 }
 
-/// Without it check results could be ignored beside events, or the other way round.
 #[test]
-fn checks_and_events_together() {
+fn verdict_is_the_worst_of_check_results_and_events() {
     let check = |name: &str, status: HealthStatus| HealthCheckResult {
         check_name: name.to_owned(),
         status: status.into(),
-        message: format!("{name} says so"),
+        message: format!("{name} message"),
         ..HealthCheckResult::default()
     };
     let policy = Policy::compile("", 0).expect("compiles");
@@ -230,9 +224,9 @@ fn checks_and_events_together() {
             vec![],
             DEGRADED,
             "xid",
-            "xid says so",
+            "xid message",
         ),
-        (vec![check("nvml", UNHEALTHY)], pcie(), UNHEALTHY, "nvml", "nvml says so"),
+        (vec![check("nvml", UNHEALTHY)], pcie(), UNHEALTHY, "nvml", "nvml message"),
         (vec![check("nvml", DEGRADED)], pcie(), DEGRADED, "pcie", "rule pcie, GPU 0, pcie"),
         (
             vec![check("nvml", HealthStatus::Unknown)],
@@ -244,8 +238,8 @@ fn checks_and_events_together() {
     ] {
         let report = ReportHealthRequest { results, events, ..ReportHealthRequest::default() };
         let verdict = policy.judge(&report).expect("within bounds");
-        let seen = (verdict.overall, verdict.rule.as_str(), verdict.reason.as_str());
-        assert_eq!(seen, (overall, rule, reason), "{report:?}");
+        let actual = (verdict.overall, verdict.rule.as_str(), verdict.reason.as_str());
+        assert_eq!(actual, (overall, rule, reason), "{report:?}");
         assert_eq!(verdict.policy_result.is_some(), !report.events.is_empty());
     }
 }

@@ -1,7 +1,8 @@
-//! An upper bound of what a condition may cost on the worst event, in nanoseconds of a slow processor. Evaluation cannot
-//! be stopped half-way, so that what might take too long is refused before it is accepted.
+//! Computes an upper bound on the time a condition takes for the worst-case event, in nanoseconds
+//! on a slow processor. CEL evaluation cannot be interrupted, so a policy that might take too long
+//! is rejected at compile time.
 //!
-//! The figures are rounded up from measurements of a release build (`navarch bench policy`).
+//! The constants are rounded up from measurements of a release build (`navarch bench policy`).
 
 use cel::common::ast::{
     CallExpr, ComprehensionExpr, EntryExpr, Expr, IdedExpr, LiteralValue, operators,
@@ -13,27 +14,27 @@ use super::{
     history_query::VARIABLE,
 };
 
-/// Any part of a condition: looking a name up, calling an operator.
-const PART_NS: u64 = 250;
-/// One round of a loop, without its body.
-const ROUND_NS: u64 = 600;
-/// Copying one element of a list or a map, also for an error message that shows it.
+/// Base cost of any expression, such as a name lookup or an operator call.
+const EXPRESSION_NS: u64 = 250;
+/// Cost of one loop iteration, excluding the body.
+const ITERATION_NS: u64 = 600;
+/// Cost of copying one list or map element, including into an error message.
 const ELEMENT_NS: u64 = 300;
-/// A look at the history.
-const LOOK_NS: u64 = 2_500;
-/// Reading a time, or asking it for the day in a time zone.
+/// Cost of one history query.
+const HISTORY_QUERY_NS: u64 = 2_500;
+/// Cost of parsing a timestamp, or of getting a field such as the day in a time zone.
 const TIME_NS: u64 = 2_000;
 
-/// How big a value may be.
+/// Upper bounds on the size of a CEL value.
 #[derive(Clone, Copy, Debug, Default)]
 struct Size {
-    /// Bytes of all text in it.
+    /// Total size of all strings in the value, in bytes.
     bytes: u64,
-    /// Elements, of a list or a map.
+    /// Number of top-level elements, if the value is a list or a map.
     items: u64,
-    /// Elements at any depth.
+    /// Number of elements at all nesting levels.
     nested: u64,
-    /// Bytes of the largest element; of a map, of its largest key.
+    /// Size of the largest list element or map key, in bytes.
     element: u64,
 }
 
@@ -65,13 +66,13 @@ impl Size {
     }
 }
 
-/// At most this many nanoseconds.
+/// Returns the worst-case cost of the condition, in nanoseconds.
 pub(super) fn of(condition: &IdedExpr) -> u64 {
     Estimate { bound: Vec::new() }.walk(condition).0
 }
 
 struct Estimate<'a> {
-    /// The variables of the loops around the present part.
+    /// Variables of the loops that enclose the current expression.
     bound: Vec<(&'a str, Size)>,
 }
 
@@ -100,7 +101,7 @@ impl<'a> Estimate<'a> {
             }
             Expr::Comprehension(comprehension) => self.comprehension(comprehension),
         };
-        (ns.saturating_add(PART_NS), size)
+        (ns.saturating_add(EXPRESSION_NS), size)
     }
 
     fn name(&self, name: &str) -> Estimated {
@@ -109,7 +110,7 @@ impl<'a> Estimate<'a> {
             return (0, event());
         }
         if plain.starts_with(VARIABLE) {
-            return (LOOK_NS, Size::text(32));
+            return (HISTORY_QUERY_NS, Size::text(32));
         }
         let bound = self.bound.iter().rev().find(|(bound, _)| *bound == plain);
         (0, bound.map_or(Size::default(), |(_, size)| *size))
@@ -143,7 +144,7 @@ impl<'a> Estimate<'a> {
         }
         let first = sizes.first().copied().unwrap_or_default();
         let last = sizes.last().copied().unwrap_or_default();
-        let (own_ns, size) = match call.func_name.as_str() {
+        let (call_ns, size) = match call.func_name.as_str() {
             operators::INDEX => {
                 let ns = last.bytes.saturating_mul(2).saturating_add(last.copy_ns());
                 let field = arguments.last().and_then(|argument| literal(&argument.expr));
@@ -154,7 +155,7 @@ impl<'a> Estimate<'a> {
             operators::CONDITIONAL => (0, sizes.iter().copied().fold(Size::default(), Size::worst)),
             name => operation(name, first, last),
         };
-        (ns.saturating_add(own_ns), size)
+        (ns.saturating_add(call_ns), size)
     }
 
     fn comprehension(&mut self, comprehension: &'a ComprehensionExpr) -> Estimated {
@@ -169,14 +170,14 @@ impl<'a> Estimate<'a> {
         let outer = self.bound.len();
         self.bound.push((&comprehension.iter_var, element));
         self.bound.extend(comprehension.iter_var2.as_deref().map(|name| (name, element)));
-        // Results are appended in place.
+        // The accumulator counts as empty because results are appended to it without a copy.
         self.bound.push((&comprehension.accu_var, Size::default()));
         let (condition_ns, _) = self.walk(&comprehension.loop_cond);
         let (step_ns, step) = self.walk(&comprehension.loop_step);
         let (result_ns, _) = self.walk(&comprehension.result);
         self.bound.truncate(outer);
         let rounds = range.items;
-        let round_ns = [condition_ns, step_ns, element.copy_ns(), ROUND_NS]
+        let round_ns = [condition_ns, step_ns, element.copy_ns(), ITERATION_NS]
             .into_iter()
             .fold(0, u64::saturating_add);
         let size = match &comprehension.accu_init.expr {
@@ -193,12 +194,14 @@ impl<'a> Estimate<'a> {
     }
 }
 
-/// What a call costs beside its arguments, by its first and its last one; how big its result is.
+/// Returns a call's cost, excluding evaluation of its arguments, and the size of its result. Both
+/// are estimated from the sizes of the first and last arguments.
 fn operation(name: &str, first: Size, last: Size) -> Estimated {
     let both = first.together(last);
     let smaller = first.bytes.min(last.bytes);
     match name {
-        // Operands of the wrong types, like a map here, are copied into the error and written out there.
+        // An operand of the wrong type, such as a map, is copied and formatted into the error
+        // message.
         operators::ADD if both.nested > 0 => (both.copy_ns().saturating_mul(3), both),
         operators::ADD => (both.copy_ns(), both),
         operators::SUBSTRACT
@@ -223,7 +226,7 @@ fn operation(name: &str, first: Size, last: Size) -> Estimated {
         "startsWith" | "endsWith" => (smaller / 4, Size::default()),
         "matches" => (both.bytes.saturating_mul(4), Size::default()),
         "int" | "uint" | "double" | "bool" => (first.bytes.saturating_mul(10), Size::default()),
-        // The longest number is a float of some 310 digits.
+        // The longest formatted number is a float of about 310 digits.
         "string" => (first.bytes.saturating_add(500), first.worst(Size::text(400))),
         "bytes" | "dyn" => (first.copy_ns(), first),
         "timestamp" | "duration" => {
@@ -243,7 +246,7 @@ fn metrics() -> Size {
     Size { bytes: MAX_EVENT as u64, items, nested: items, element: MAX_METRIC_NAME as u64 }
 }
 
-/// How big a field is: of an event it is known.
+/// Returns the maximum size of a field. Fields of `event` have known limits.
 fn field(operand: &Expr, field: &str, whole: Size) -> Size {
     field_or_value(operand, Some(field), whole)
 }
@@ -259,7 +262,7 @@ fn field_or_value(operand: &Expr, field: Option<&str>, whole: Size) -> Size {
         Some("metrics") if is_event(operand) => metrics(),
         Some(_) if is_event(operand) => Size::text(MAX_MESSAGE),
         _ if is_metrics => Size::text(super::bounds::MAX_METRIC_VALUE),
-        // A list of lists of ... : as much as there is.
+        // Lists can be nested, so the element may contain every item of the whole value.
         _ => Size { items: whole.nested, ..whole },
     }
 }

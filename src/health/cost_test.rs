@@ -1,8 +1,8 @@
-//! Policies that would be slow are refused, whatever way they take round the other bounds.
+//! Tests that slow policies are rejected even when they are within the other limits.
 
 use navarch_proto::api::{HealthEvent, HealthStatus, ReportHealthRequest};
 
-use super::{JudgeError, Policy};
+use super::{Policy, ReportError};
 
 fn policy(condition: &str, rules: usize) -> String {
     let rule = |number: usize| {
@@ -19,9 +19,8 @@ fn balanced(part: &str, operator: &str, times: usize) -> String {
     format!("({} {operator} {})", balanced(part, operator, left), balanced(part, operator, right))
 }
 
-/// Without it a policy of a few hundred bytes could hold every report up for seconds.
 #[test]
-fn what_may_take_long_is_refused() {
+fn expensive_policy_is_rejected() {
     let or = |part: &str, times| balanced(part, "||", times);
     for (condition, rules) in [
         (format!("[event.message].exists(m, ({}) == 'x')", balanced("m", "+", 300)), 16),
@@ -45,9 +44,8 @@ fn what_may_take_long_is_refused() {
     }
 }
 
-/// Without it the bound would be one on useful policies.
 #[test]
-fn what_people_write_is_accepted() {
+fn typical_policies_are_within_the_cost_limit() {
     for (condition, rules) in [
         ("event.message.contains('fallen off the bus')", 200),
         ("event.message.matches('(?i)\\\\bxid\\\\b.*[0-9]+')", 60),
@@ -57,15 +55,14 @@ fn what_people_write_is_accepted() {
     ] {
         let compiled = Policy::compile(&policy(condition, rules), 1);
         let compiled = compiled.unwrap_or_else(|error| panic!("{condition}: {error}"));
-        assert!(compiled.most_us() <= 5_000, "{condition}");
+        assert!(compiled.max_cost_us() <= 5_000, "{condition}");
     }
     let built_in = Policy::compile("", 1).expect("compiles");
-    assert!(built_in.most_us() < 200, "{}", built_in.most_us());
+    assert!(built_in.max_cost_us() < 200, "{}", built_in.max_cost_us());
 }
 
-/// Without it regular expressions could be written that take seconds for a message.
 #[test]
-fn regular_expressions_take_a_bounded_time_a_byte() {
+fn oversized_regular_expressions_are_rejected() {
     for pattern in ["(a|b)*a(a|b){14}", "a{1000}{1000}"] {
         let text = policy(&format!("event.message.matches('{pattern}')"), 1);
         let refused = Policy::compile(&text, 1).expect_err(pattern).to_string();
@@ -93,12 +90,13 @@ fn metric(value: &str) -> HealthEvent {
     HealthEvent { metrics, ..HealthEvent::default() }
 }
 
-/// Without it a sensor that reads nonsense could pass for one that is cool, in silence.
+/// An invalid sensor reading must not silently pass as a low temperature.
 #[test]
-fn numbers_that_are_none() {
+fn nan_and_text_metrics_fail_comparisons_and_infinity_compares() {
     use HealthStatus::{Degraded, Healthy};
     for (value, condition, expected) in [
-        // A comparison with what is no number fails, which is told, and is no match.
+        // An ordering comparison with a non-number is reported as a rule failure and does not
+        // match.
         ("NaN", "event.metrics.m >= 95", (Degraded, 1)),
         ("nan", "event.metrics.m < 95", (Degraded, 1)),
         ("hot", "event.metrics.m >= 95", (Degraded, 1)),
@@ -118,9 +116,8 @@ fn numbers_that_are_none() {
     assert_eq!((verdict.overall, verdict.failures[0].rule.as_str()), (Healthy, "hot"));
 }
 
-/// Without it long texts would cost every rule, or be refused with the event that they came with.
 #[test]
-fn long_texts_are_cut_or_refused_by_name() {
+fn long_message_is_truncated_and_oversized_report_is_rejected() {
     let long = |message: String| HealthEvent { message, ..HealthEvent::default() };
     let size = |event| judge("size(event.message) == 4096", event).0;
     assert_eq!(size(long("x".repeat(60_000))), HealthStatus::Degraded);
@@ -133,17 +130,18 @@ fn long_texts_are_cut_or_refused_by_name() {
         policy.judge(&report).expect_err("beyond the bounds")
     };
     let refused = refuse(metric(&"x".repeat(1_025)));
-    let said = "the value of metric `m` of event 1 has 1025 bytes, and at most 1024 are allowed";
-    assert!(refused.to_string().starts_with(said), "{refused}");
+    let expected_start =
+        "the value of metric `m` of event 1 has 1025 bytes, and at most 1024 are allowed";
+    assert!(refused.to_string().starts_with(expected_start), "{refused}");
     let name = "n".repeat(200);
     let metrics = [(name, "1".to_owned())].into();
     let refused = refuse(HealthEvent { metrics, ..HealthEvent::default() });
-    assert!(matches!(refused, JudgeError::MetricTooLong { what: "name", limit: 128, .. }));
+    assert!(matches!(refused, ReportError::MetricTooLong { what: "name", limit: 128, .. }));
     assert!(refused.to_string().len() < 200, "{refused}");
     let huge = refuse(long("x".repeat(10 << 20)));
-    assert!(matches!(huge, JudgeError::EventTooLarge { position: 1, bytes: 10_485_760, .. }));
+    assert!(matches!(huge, ReportError::EventTooLarge { position: 1, bytes: 10_485_760, .. }));
     let events = vec![HealthEvent::default(); 1_000_000];
     let report = ReportHealthRequest { events, ..ReportHealthRequest::default() };
     let refused = policy.judge(&report).expect_err("a million events");
-    assert_eq!(refused, JudgeError::TooManyEvents { count: 1_000_000, limit: 1_000 });
+    assert_eq!(refused, ReportError::TooManyEvents { count: 1_000_000, limit: 1_000 });
 }

@@ -3,13 +3,13 @@ use std::io;
 use miette::{Diagnostic, LabeledSpan, SourceCode};
 use navarch_config::Problems;
 
-/// Why a health policy is refused.
+/// An error from compiling a health policy.
 #[derive(Debug, thiserror::Error)]
 pub enum PolicyError {
-    /// Keys, rules or conditions are wrong; every one found, with its place.
+    /// The policy has invalid keys, rules or conditions. Lists every problem with its position.
     #[error(transparent)]
     Invalid(#[from] Box<Problems>),
-    /// The compiler's thread could not be started or did not survive the policy.
+    /// The compiler thread failed to start or panicked.
     #[error("the health policy cannot be compiled: {0}")]
     Compiler(#[from] io::Error),
 }
@@ -25,7 +25,7 @@ impl Diagnostic for PolicyError {
 }
 
 impl PolicyError {
-    /// What is wrong in the file's text.
+    /// Returns the problems found in the policy file, if the file is invalid.
     pub fn problems(&self) -> Option<&Problems> {
         match self {
             Self::Invalid(problems) => Some(problems),
@@ -34,66 +34,70 @@ impl PolicyError {
     }
 }
 
-/// Why a health report is refused unread.
+/// The size limit that a rejected health report exceeds. No part of the report is evaluated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum JudgeError {
-    /// More events than a report may carry.
+pub enum ReportError {
+    /// The report has too many events.
     #[error("{count} events in one report, and at most {limit} are allowed: send several reports")]
     TooManyEvents {
-        /// Events in the report.
+        /// Number of events in the report.
         count: usize,
-        /// The most that are judged.
+        /// Maximum number of events per report.
         limit: usize,
     },
-    /// More check results than a report may carry.
+    /// The report has too many check results.
     #[error(
         "{count} check results in one report, and at most {limit} are allowed: send several reports"
     )]
     TooManyResults {
-        /// Results in the report.
+        /// Number of check results in the report.
         count: usize,
-        /// The most that are looked at.
+        /// Maximum number of check results per report.
         limit: usize,
     },
-    /// More metrics than an event may carry.
+    /// An event has too many metrics.
     #[error(
         "event {position} has {count} metrics, and at most {limit} are allowed: send several events"
     )]
     TooManyMetrics {
-        /// Which event, counted from 0.
+        /// Zero-based index of the event in the report.
         position: usize,
-        /// Its metrics.
+        /// Number of metrics in the event.
         count: usize,
-        /// The most that are looked at.
+        /// Maximum number of metrics per event.
         limit: usize,
     },
-    /// A metric with a longer name or value than one may have.
+    /// A metric's name or value is too long.
     #[error(
         "the {what} of metric `{metric}` of event {position} has {bytes} bytes, and at most {limit} are allowed: put \
          text into the message"
     )]
     MetricTooLong {
-        /// Which event, counted from 0.
+        /// Zero-based index of the event in the report.
         position: usize,
-        /// The start of its name.
+        /// The first 40 characters of the metric's name.
         metric: String,
-        /// `name` or `value`.
+        /// The part of the metric that is too long: `name` or `value`.
         what: &'static str,
-        /// Bytes of that.
+        /// Length of the name or value, in bytes.
         bytes: usize,
-        /// The most that are looked at.
+        /// Maximum length, in bytes.
         limit: usize,
     },
-    /// Longer texts than an event may carry.
+    /// The total size of an event's strings is too large.
     #[error(
         "event {position} has {bytes} bytes of text, and at most {limit} are allowed: shorten its message"
     )]
     EventTooLarge {
-        /// Which event, counted from 0.
+        /// Zero-based index of the event in the report.
         position: usize,
-        /// Bytes of its message, its GPU's id and its metrics.
+        /// Total size of the event's message, GPU UUID and metrics, in bytes.
         bytes: usize,
-        /// The most that are looked at.
+        /// Maximum total size, in bytes.
         limit: usize,
     },
 }
+
+/// The old name of [`ReportError`].
+#[deprecated(since = "0.3.0", note = "renamed to `ReportError`")]
+pub type JudgeError = ReportError;

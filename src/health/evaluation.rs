@@ -5,43 +5,45 @@ use navarch_fleet::{RememberedEvent, limits::MAX_FINDINGS};
 use navarch_proto::api::{HealthEvent, HealthStatus};
 
 use super::{
-    decider::{Decider, describe},
+    deciding_rule::{DecidingRule, describe},
     event,
-    history::{Answers, History},
+    history::{History, HistoryResolver},
     rule::{Rule, Rules},
     verdict::{RuleFailure, ShadowedRule, one_line, severity},
     xid,
 };
 
-/// What the rules of a policy make of the events of one report.
+/// The accumulated results of applying a policy's rules to the events of one report.
 #[derive(Default)]
 pub(super) struct Evaluation {
-    /// The worst so far.
-    pub(super) worst: Option<Decider>,
-    /// Other rules by which events are unhealthy, each with the first event that requires its largest repair.
-    pub(super) also: Vec<Decider>,
-    /// By rule, in the order in which rules first failed.
+    /// The worst result so far.
+    pub(super) worst: Option<DecidingRule>,
+    /// Other rules that found an event unhealthy, each with the first event that requires its most
+    /// disruptive repair.
+    pub(super) also: Vec<DecidingRule>,
+    /// Evaluation failures, one entry per rule, in order of first failure.
     pub(super) failures: Vec<RuleFailure>,
-    /// By rule, in the order in which they first matched.
+    /// Shadow rule matches, one entry per rule, in order of first match.
     pub(super) shadowed: Vec<ShadowedRule>,
 }
 
 impl Evaluation {
-    /// Judges the next event, which has joined the history.
+    /// Evaluates the next event. The event must already be in `history`.
     pub(super) fn judge(
         &mut self,
         rules: &Rules,
         event: &HealthEvent,
-        (history, present): (&History<'_>, RememberedEvent),
+        (history, current): (&History<'_>, RememberedEvent),
     ) {
-        let (status, rule) = self.first_match(rules, event, (history, present));
-        let decider = || Decider::of_event(event, (rule, status), &rules.xid_actions);
+        let (status, rule) = self.first_match(rules, event, (history, current));
+        let decider = || DecidingRule::of_event(event, (rule, status), &rules.xid_actions);
         if self.worst.as_ref().is_none_or(|worst| severity(status) > severity(worst.status)) {
             self.worst = Some(decider());
         } else if status == HealthStatus::Unhealthy {
             let mut found = self.worst.iter_mut().chain(&mut self.also);
             if let Some(known) = found.find(|one| Some(one.name.as_str()) == rule) {
-                // A later event of a crash can require more than the first, such as a reboot instead of a reset.
+                // A later event of a crash can require more than the first, such as a reboot
+                // instead of a reset.
                 let before = known.event.as_ref().and_then(|event| xid::repair_rank(&event.action));
                 if xid::repair_rank(xid::repair(event, &rules.xid_actions)) > before {
                     *known = decider();
@@ -52,17 +54,17 @@ impl Evaluation {
         }
     }
 
-    /// The result of the first rule that matches and is not on trial, and its name.
+    /// Returns the result and name of the first matching rule that is not a shadow rule.
     fn first_match<'r>(
         &mut self,
         rules: &'r Rules,
         event: &HealthEvent,
-        (history, present): (&History<'_>, RememberedEvent),
+        (history, current): (&History<'_>, RememberedEvent),
     ) -> (HealthStatus, Option<&'r str>) {
-        let answers = Answers { looks: &rules.looks, history, present };
+        let answers = HistoryResolver { queries: &rules.queries, history, current };
         let mut context = Context::with_env(Arc::clone(&rules.environment));
         context.add_variable_as_val("event", event::to_map(event, &rules.xid_actions));
-        if !rules.looks.is_empty() {
+        if !rules.queries.is_empty() {
             context.set_variable_resolver(&answers);
         }
         if let Err(error) = rules.patterns.provide(&mut context) {

@@ -8,7 +8,7 @@ use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
 
 use super::xid::{self, XidActions};
 
-/// The kinds of events that are remembered.
+/// Event types that are stored in a node's history.
 pub(super) const KINDS: [HealthEventType; 9] = [
     HealthEventType::Xid,
     HealthEventType::Thermal,
@@ -21,19 +21,19 @@ pub(super) const KINDS: [HealthEventType; 9] = [
     HealthEventType::EccDbe,
 ];
 
-/// The fields of `event`.
+/// Fields of the CEL variable `event`.
 pub(super) const FIELDS: [&str; 8] =
     ["event_type", "system", "gpu_index", "gpu_uuid", "metrics", "message", "timestamp", "xid"];
 
 /// The fields of `event.xid`.
 pub(super) const XID_FIELDS: [&str; 2] = ["action", "meaning"];
 
-/// Bytes of a message that rules see; agents may send longer ones.
+/// Rules see an event's message truncated to this many bytes. Agents may send longer messages.
 pub(super) const MAX_MESSAGE: usize = 4 * 1024;
 
 type Fields<'a> = HashMap<CelMapKey<'a>, Box<dyn Val + 'a>>;
 
-/// An event as the map that rules know as `event`; its texts are borrowed.
+/// Converts an event to the CEL map `event`, borrowing its strings.
 pub(super) fn to_map<'a>(event: &'a HealthEvent, actions: &XidActions) -> Box<dyn Val + 'a> {
     let metrics: Fields<'_> =
         event.metrics.iter().map(|(name, value)| (key(name), typed(value))).collect();
@@ -61,7 +61,8 @@ fn text(text: &str) -> Box<dyn Val + '_> {
     Box::new(CelString::from(text))
 }
 
-/// Metrics travel as text: an integer, else a float, else a boolean as Go spells them, else text.
+/// Parses a metric's string value as an integer, a float or a boolean (in Go's syntax), in that
+/// order. Any other value stays a string.
 fn typed(value: &str) -> Box<dyn Val + '_> {
     if let Ok(integer) = value.parse::<i64>() {
         return Box::new(CelInt::from(integer));
@@ -76,7 +77,7 @@ fn typed(value: &str) -> Box<dyn Val + '_> {
     }
 }
 
-/// RFC 3339; the epoch where the event has no time or an impossible one.
+/// Formats the event's time as RFC 3339. A missing or invalid time becomes the Unix epoch.
 fn timestamp(event: &HealthEvent) -> String {
     let given = event.timestamp.unwrap_or_default();
     let time = jiff::Timestamp::new(given.seconds, given.nanos);

@@ -19,7 +19,7 @@ fn action(verdict: &Verdict) -> &str {
     &verdict.event.as_ref().unwrap().action
 }
 
-/// Returns what an agent of 0.2.0 sends for a system whose result is "Failure".
+/// Returns the event that a 0.2.0 agent sends when a DCGM health watch reports "Failure".
 fn old_dcgm(text: &str) -> HealthEvent {
     HealthEvent {
         event_id: "dcgm".to_owned(),
@@ -41,7 +41,7 @@ fn xid(id: &str, code: u32, message: &str) -> HealthEvent {
 }
 
 #[test]
-fn dcgm_failure_of_an_old_agent_is_judged_by_its_message() {
+fn dcgm_failure_from_old_agent_is_classified_by_its_message() {
     let degraded = [
         ("Internal error: Detected XID 94 for GPU 0", "other-xid"),
         ("NVLINK system: GPU 0's NvLink link 0 is currently down", "nvlink"),
@@ -75,7 +75,7 @@ fn xid_actions_apply_to_the_dcgm_xids_of_an_old_agent() {
 }
 
 #[test]
-fn history_counts_a_fault_once_however_often_it_is_reported() {
+fn history_counts_a_repeatedly_reported_fault_once() {
     let dcgm = old_dcgm("Internal error: Detected XID 94 for GPU 0, Detected XID 31 for GPU 0");
     let verdict = judge("", vec![xid("log", 94, ""), dcgm]);
     assert_eq!(verdict.reported.iter().map(|event| event.code).collect::<Vec<_>>(), [94, 31]);
@@ -86,12 +86,13 @@ fn history_counts_a_fault_once_however_often_it_is_reported() {
 }
 
 #[test]
-fn largest_repair_of_a_crash_is_kept() {
+fn crash_with_several_xids_gets_the_most_disruptive_repair() {
     for codes in [[119, 79], [79, 119]] {
         let events = codes.map(|code| xid(&code.to_string(), code, ""));
         assert_eq!(action(&judge("", events.into())), "reboot", "{codes:?}");
     }
-    // The fleet keeps one finding for each rule, so the later report needs another rule than the first.
+    // The fleet keeps one finding per rule, so the later report must match a different rule than
+    // the first.
     let first = judge("", vec![xid("a", 154, "changed from 0x0 (None) to 0x1 (Reset)")]);
     let later = judge("", vec![xid("b", 154, "changed from 0x1 (Reset) to 0x2 (Reboot)")]);
     assert_eq!((action(&first), action(&later)), ("reset-gpu", "reboot"));

@@ -5,28 +5,29 @@ use navarch_proto::api::HealthStatus;
 
 use super::xid::{Action, XidActions};
 
-/// Bytes of a policy file.
+/// Maximum size of a policy file, in bytes.
 const MAX_FILE: usize = 64 * 1024;
-/// Bytes of one condition.
+/// Maximum length of a condition, in bytes.
 const MAX_CONDITION: usize = 4 * 1024;
-/// Rules of one policy.
+/// Maximum number of rules in a policy.
 const MAX_RULES: usize = 256;
-/// Bytes of a rule's name: it enters the log with every verdict.
+/// Maximum length of a rule name, in bytes. The name is written to the Raft log with every verdict.
 const MAX_NAME: usize = 128;
 
-/// A policy file, its conditions not compiled yet.
+/// A parsed policy file whose conditions are not compiled yet.
 pub(super) struct PolicyFile {
-    /// Files of the original leave it out: then it is `v1`.
+    /// Whether the file has a `version` key. Policy files for the Go implementation omit it and
+    /// default to `v1`.
     pub(super) names_version: bool,
-    /// `metadata.name`; empty if the file has none.
+    /// The value of `metadata.name`, or empty if the file has none.
     pub(super) name: String,
     pub(super) rules: Vec<RuleText>,
-    /// What XIDs of some numbers mean, in the place of the catalogue.
+    /// Per-XID actions that override NVIDIA's catalog.
     pub(super) xid_actions: XidActions,
 }
 
 impl PolicyFile {
-    /// Why replicas of 0.1.0 refuse the file, if they do.
+    /// Checks that 0.1.0 replicas accept the file. The error explains why they would not.
     pub(super) fn for_first_release(&self) -> Result<(), &'static str> {
         let sees_action = |rule: &RuleText| {
             let condition: String = rule.condition.split_whitespace().collect();
@@ -44,20 +45,20 @@ impl PolicyFile {
     }
 }
 
-/// A rule as the file says it.
+/// A rule as written in the policy file.
 pub(super) struct RuleText {
-    /// Where it stands, such as `rules[3]`.
+    /// Key path of the rule in the file, such as `rules[3]`.
     pub(super) path: String,
     pub(super) name: String,
     pub(super) condition: String,
-    /// Where the condition stands in the file.
+    /// Byte range of the condition in the file.
     pub(super) span: Range<usize>,
     pub(super) result: HealthStatus,
-    /// On trial: what it would do is told, and nothing else.
+    /// Whether this is a shadow rule, whose matches are reported but have no effect.
     pub(super) shadow: bool,
 }
 
-/// Reads a policy file's YAML. What is wrong goes to the report.
+/// Parses a policy file's YAML. Errors are added to `report`.
 pub(super) fn read(report: &Report, text: &str) -> Option<PolicyFile> {
     if text.len() > MAX_FILE {
         let bytes = text.len();
@@ -112,7 +113,7 @@ fn read_rules(file: &Section<'_>) -> Vec<RuleText> {
         if rules.iter().any(|other| other.name == rule.name) {
             section.problem(
                 "name",
-                format!("two rules are named `{}`; names tell them apart", rule.name),
+                format!("two rules are named `{}`; rule names must be unique", rule.name),
             );
         }
         rules.push(rule);

@@ -3,56 +3,59 @@ use std::sync::{Arc, Mutex, PoisonError};
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::api::ReportHealthRequest;
 
-use super::{JudgeError, Past, Policy, PolicyError, Verdict, judging::Judging};
+use super::{
+    Policy, PolicyError, ReportContext, ReportError, Verdict, report_evaluation::ReportEvaluation,
+};
 
-/// How long a report may be judged before other calls have their turn, in microseconds, by the policy's own estimate of
-/// its worst event: 1 ms.
-const TURN_US: u64 = 1_000;
+/// How long a report is evaluated before yielding to other tasks, in microseconds. Elapsed time is
+/// estimated from the policy's worst-case cost per event.
+const YIELD_AFTER_US: u64 = 1_000;
 
-/// Judges health reports by the fleet's policy, compiled once a revision.
+/// Evaluates health reports with the fleet's policy, which it compiles once per revision.
 #[derive(Default)]
 pub struct HealthEvaluator {
     compiled: Mutex<Option<Compiled>>,
 }
 
-/// The fleet's policy as this build has it.
+/// The result of compiling the fleet's policy with this binary.
 #[derive(Clone)]
 struct Compiled {
     policy: Arc<Policy>,
-    /// Why it stands in for the fleet's; none: it is the fleet's.
+    /// The compile error, if `policy` is a fallback for a fleet policy that does not compile.
     problem: Option<Arc<str>>,
 }
 
 impl HealthEvaluator {
-    /// The verdict on a report that came at `now` under a request id, after what its node reported before. It tells the
-    /// revisions of the policy and of the history that it is by. Without a policy that compiles here, check results
-    /// count as they are, and events are degraded.
+    /// Evaluates a report received at `now`, taking the node's event history into account. The
+    /// verdict records which policy and history revisions were used. If the policy does not compile
+    /// on this replica, check results apply unchanged and all events are degraded.
     ///
     /// # Errors
     ///
-    /// [`JudgeError`] for a report beyond the bounds; nothing of it has been judged.
+    /// Returns [`ReportError`] if the report exceeds a size limit. No part of it is evaluated.
     pub async fn judge(
         &self,
         fleet: &FleetState,
         report: &ReportHealthRequest,
         (now, request_id): (LogTime, &str),
-    ) -> Result<Verdict, JudgeError> {
+    ) -> Result<Verdict, ReportError> {
         let history = fleet.history(&report.node_id).map(|history| &**history);
-        let past = Past { history, now: now.max(fleet.log_time()), request_id };
+        let past = ReportContext { history, now: now.max(fleet.log_time()), request_id };
         let policy = self.compiled(fleet).policy;
-        let mut judging = Judging::begin(&policy.rules, report, past)?;
-        let (most_us, mut spent_us) = (policy.most_us(), 0);
-        while judging.step() {
-            spent_us += most_us;
-            if spent_us >= TURN_US {
+        let mut report_evaluation = ReportEvaluation::begin(&policy.rules, report, past)?;
+        let (max_cost_us, mut spent_us) = (policy.max_cost_us(), 0);
+        while report_evaluation.step() {
+            spent_us += max_cost_us;
+            if spent_us >= YIELD_AFTER_US {
                 spent_us = 0;
                 tokio::task::yield_now().await;
             }
         }
-        Ok(judging.verdict())
+        Ok(report_evaluation.verdict())
     }
 
-    /// Why the fleet's policy judges nothing here: another build accepted what this one refuses. None: it judges.
+    /// Returns the compile error if this binary rejects the fleet's policy, which can happen when a
+    /// different version accepted it.
     pub fn problem(&self, fleet: &FleetState) -> Option<Arc<str>> {
         self.compiled(fleet).problem
     }
@@ -72,18 +75,21 @@ impl HealthEvaluator {
                 tracing::error!(
                     revision,
                     %error,
-                    "the fleet's health policy does not compile here; checks are judged, events are degraded until \
-                     `navarch apply` gives another policy"
+                    "the fleet's health policy does not compile on this replica; check results \
+                     still apply, but all events count as degraded until a new policy is set \
+                     with `navarch apply`"
                 );
-                let stands_in = Compiled {
+                let fallback = Compiled {
                     policy: Arc::new(Policy::unusable(revision)),
                     problem: Some(error.to_string().into()),
                 };
                 match error {
-                    // The text stays as it is: to compile it again with every report would hold all others up.
-                    PolicyError::Invalid(_) => compiled.insert(stands_in).clone(),
-                    // A machine short of threads may have one for the next report.
-                    PolicyError::Compiler(_) => stands_in,
+                    // The error is permanent, so it is cached. Recompiling for every report would
+                    // block other reports.
+                    PolicyError::Invalid(_) => compiled.insert(fallback).clone(),
+                    // The error is not cached because spawning a thread may succeed for the next
+                    // report.
+                    PolicyError::Compiler(_) => fallback,
                 }
             }
         }

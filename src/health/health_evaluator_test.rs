@@ -5,7 +5,7 @@ use navarch_proto::{
 
 use super::*;
 
-/// A fleet whose log holds a policy that this build does not take.
+/// Returns a fleet state with a policy that this binary rejects.
 fn skewed() -> FleetState {
     let mut fleet = FleetState::default();
     let spec =
@@ -32,10 +32,9 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
     }
 }
 
-/// Without it a replica of an older build that leads would refuse every report until the policy changes, failed checks
-/// included, or take machines out by guess.
+/// This happens when the leader runs an older version than the replica that accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn without_a_policy_checks_count_and_events_are_degraded() {
+async fn uncompilable_policy_keeps_check_results_and_degrades_events() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();
@@ -50,25 +49,23 @@ async fn without_a_policy_checks_count_and_events_are_degraded() {
         let verdict = judge.judge(&fleet, &report(results, events), came).await.unwrap();
         assert_eq!((verdict.overall, verdict.rule.as_str()), (overall, decided));
         assert_eq!(verdict.policy_revision, fleet.policy_revision());
-        assert_eq!(verdict.reported.len(), events, "they join the history all the same");
+        assert_eq!(verdict.reported.len(), events, "events must still be added to the history");
     }
-    let problem = judge.problem(&fleet).expect("it does not compile");
+    let problem = judge.problem(&fleet).expect("the policy must not compile");
     assert!(problem.contains("version"), "{problem}");
     assert_eq!(judge.problem(&FleetState::default()), None);
 }
 
-/// Without it every report would compile the bad policy again, one after the other.
 #[test]
-fn a_refused_policy_is_compiled_once_a_revision() {
+fn invalid_policy_is_compiled_once_per_revision() {
     let fleet = skewed();
     let judge = HealthEvaluator::default();
     let first = judge.compiled(&fleet).policy;
     assert!(Arc::ptr_eq(&first, &judge.compiled(&fleet).policy));
 }
 
-/// Without it a thousand events under a slow policy would keep a thread from everything else for seconds.
 #[tokio::test(flavor = "current_thread")]
-async fn a_long_report_lets_others_have_their_turn() {
+async fn evaluating_a_long_report_yields_to_other_tasks() {
     let (fleet, judge) = (FleetState::default(), HealthEvaluator::default());
     let long = report(&[], 1_000);
     let other = std::cell::Cell::new(0_u64);
@@ -83,7 +80,11 @@ async fn a_long_report_lets_others_have_their_turn() {
         verdict = judge.judge(&fleet, &long, (LogTime::from_ms(9), "r1")) => drop(verdict.unwrap()),
         () = count => {}
     }
-    let most_us = Policy::compile("", 0).unwrap().most_us();
-    let least = 1_000 / TURN_US.div_ceil(most_us).max(1) / 2;
-    assert!(other.get() >= least.max(1), "{} turns of {least}", other.get());
+    let max_cost_us = Policy::compile("", 0).unwrap().max_cost_us();
+    let least = 1_000 / YIELD_AFTER_US.div_ceil(max_cost_us).max(1) / 2;
+    assert!(
+        other.get() >= least.max(1),
+        "yielded {} times, expected at least {least}",
+        other.get()
+    );
 }

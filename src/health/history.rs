@@ -14,27 +14,32 @@ use navarch_reports::REPEAT_OF;
 
 use super::history_query::{HistoryFunction, HistoryQuery, VARIABLE};
 
-/// What a report is judged after.
+/// The context in which a health report is evaluated.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Past<'a> {
-    /// What the node reported lately; none: nothing.
+pub struct ReportContext<'a> {
+    /// The node's recent events, if any.
     pub history: Option<&'a NodeHistory>,
-    /// The fleet's time; an agent's clock may be years off.
+    /// The fleet's current time. Agent clocks are not used because they may be years off.
     pub now: LogTime,
-    /// The report's request id, which tells events without a time apart; empty: none.
+    /// The report's request ID, or empty if it has none. Distinguishes events that have no
+    /// timestamp.
     pub request_id: &'a str,
 }
 
-/// A node's history as rules look at it, which the report's own events join one by one.
+/// The old name of [`ReportContext`].
+#[deprecated(since = "0.3.0", note = "renamed to `ReportContext`")]
+pub type Past<'a> = ReportContext<'a>;
+
+/// A node's event history as queried by rules. The report's events are added one at a time.
 pub(super) struct History<'a> {
-    past: Past<'a>,
-    /// By the number of the kind.
+    past: ReportContext<'a>,
+    /// Events, indexed by the numeric value of their type.
     by_kind: Vec<Vec<RememberedEvent>>,
     fresh: Vec<RememberedEvent>,
 }
 
 impl<'a> History<'a> {
-    pub(super) fn new(past: Past<'a>) -> Self {
+    pub(super) fn new(past: ReportContext<'a>) -> Self {
         let mut history = Self { past, by_kind: Vec::new(), fresh: Vec::new() };
         for event in past.history.map(NodeHistory::events).unwrap_or_default() {
             history.push(*event);
@@ -42,25 +47,26 @@ impl<'a> History<'a> {
         history
     }
 
-    /// Takes the next event of the report in. One that is known already counts once.
+    /// Adds the report's next event to the history. A duplicate event is counted only once.
     pub(super) fn join(&mut self, position: usize, event: &HealthEvent) -> RememberedEvent {
-        let seen = RememberedEvent {
+        let entry = RememberedEvent {
             at: self.past.now,
             identity: identity(event, (self.past.request_id, position)),
             kind: event.event_type(),
             code: code(event),
             gpu_index: event.gpu_index,
         };
-        let known = self.of_kind(seen.kind).iter().any(|one| one.identity == seen.identity);
-        if !known && seen.kind != HealthEventType::Unknown {
-            self.push(seen);
-            self.fresh.push(seen);
+        let known = self.of_kind(entry.kind).iter().any(|one| one.identity == entry.identity);
+        if !known && entry.kind != HealthEventType::Unknown {
+            self.push(entry);
+            self.fresh.push(entry);
         }
-        seen
+        entry
     }
 
-    /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. That agent also reports the same XID from the driver,
-    /// and again whenever DCGM's text changes, so the XID counts only if the history does not have it for this GPU.
+    /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. That agent also reports
+    /// the same XID from the driver, and again whenever DCGM's text changes, so the XID counts only
+    /// if the history does not have it for this GPU.
     pub(super) fn join_from_dcgm(
         &mut self,
         position: usize,
@@ -72,7 +78,8 @@ impl<'a> History<'a> {
         known.unwrap_or_else(|| self.join(position, event))
     }
 
-    /// What the history of the node gains by the report: as much as it can hold.
+    /// Returns the events that the report adds to the node's history, limited to the history's
+    /// capacity.
     pub(super) fn into_fresh(mut self) -> Vec<RememberedEvent> {
         let kept: Vec<u64> = self.by_kind.iter().flatten().map(|event| event.identity).collect();
         if self.fresh.len() > MAX_KIND_HISTORY {
@@ -82,93 +89,94 @@ impl<'a> History<'a> {
     }
 
     fn of_kind(&self, kind: HealthEventType) -> &[RememberedEvent] {
-        self.by_kind.get(place(kind)).map(Vec::as_slice).unwrap_or_default()
+        self.by_kind.get(kind_index(kind)).map(Vec::as_slice).unwrap_or_default()
     }
 
-    /// As the fleet's state does it: the oldest of the kind goes first.
+    /// Appends an event. If its type is at capacity, the oldest event of that type is evicted, as
+    /// in the fleet state.
     fn push(&mut self, event: RememberedEvent) {
-        let place = place(event.kind);
-        if self.by_kind.len() <= place {
-            self.by_kind.resize_with(place + 1, Vec::new);
+        let kind_index = kind_index(event.kind);
+        if self.by_kind.len() <= kind_index {
+            self.by_kind.resize_with(kind_index + 1, Vec::new);
         }
-        let of_kind = &mut self.by_kind[place];
+        let of_kind = &mut self.by_kind[kind_index];
         if of_kind.len() == MAX_KIND_HISTORY {
             of_kind.remove(0);
         }
         of_kind.push(event);
     }
 
-    /// The events that a look counts.
+    /// Returns the events that match a history query.
     fn within<'b>(
         &'b self,
-        look: &'b HistoryQuery,
-        present: RememberedEvent,
+        query: &'b HistoryQuery,
+        current: RememberedEvent,
     ) -> impl DoubleEndedIterator<Item = &'b RememberedEvent> {
-        let since = self.past.now.minus_ms(look.window_ms);
-        self.of_kind(look.kind).iter().filter(move |event| {
+        let since = self.past.now.minus_ms(query.window_ms);
+        self.of_kind(query.kind).iter().filter(move |event| {
             event.at >= since
-                && look.code.is_none_or(|code| code == event.code)
-                && (!look.own_gpu || event.gpu_index == present.gpu_index)
+                && query.code.is_none_or(|code| code == event.code)
+                && (!query.same_gpu || event.gpu_index == current.gpu_index)
         })
     }
 
-    fn count(&self, look: &HistoryQuery, present: RememberedEvent) -> usize {
-        self.within(look, present).count()
+    fn count(&self, query: &HistoryQuery, current: RememberedEvent) -> usize {
+        self.within(query, current).count()
     }
 
-    fn distinct(&self, look: &HistoryQuery, present: RememberedEvent) -> usize {
-        let mut codes: Vec<u32> = self.within(look, present).map(|event| event.code).collect();
+    fn distinct(&self, query: &HistoryQuery, current: RememberedEvent) -> usize {
+        let mut codes: Vec<u32> = self.within(query, current).map(|event| event.code).collect();
         codes.sort_unstable();
         codes.dedup();
         codes.len()
     }
 
-    /// Since the last one but the present event; as long as anything is remembered if there was none.
-    fn since_ms(&self, look: &HistoryQuery, present: RememberedEvent) -> u64 {
-        let mut others = self.within(look, present).filter(|one| one.identity != present.identity);
+    /// Returns the time since the last matching event other than the current one, or the retention
+    /// period if there is none.
+    fn since_ms(&self, query: &HistoryQuery, current: RememberedEvent) -> u64 {
+        let mut others = self.within(query, current).filter(|one| one.identity != current.identity);
         let last = others.next_back();
         last.map_or(RETAIN_HISTORY_MS, |last| self.past.now.as_ms().saturating_sub(last.at.as_ms()))
     }
 }
 
-fn place(kind: HealthEventType) -> usize {
+fn kind_index(kind: HealthEventType) -> usize {
     usize::try_from(i32::from(kind)).unwrap_or_default()
 }
 
-/// The answers to a policy's looks at the time of one event, as variables.
-pub(super) struct Answers<'a> {
-    pub(super) looks: &'a [HistoryQuery],
+/// Resolves a policy's history queries for one event, as CEL variables.
+pub(super) struct HistoryResolver<'a> {
+    pub(super) queries: &'a [HistoryQuery],
     pub(super) history: &'a History<'a>,
-    pub(super) present: RememberedEvent,
+    pub(super) current: RememberedEvent,
 }
 
-impl VariableResolver for Answers<'_> {
+impl VariableResolver for HistoryResolver<'_> {
     fn resolve<'b>(&'b self, variable: &str) -> Option<CowVal<'b, 'b>> {
         let number: usize = variable.strip_prefix(VARIABLE)?.parse().ok()?;
-        let look = self.looks.get(number)?;
+        let query = self.queries.get(number)?;
         let integer =
             |count: usize| CowVal::owned(CelInt::from(i64::try_from(count).unwrap_or(i64::MAX)));
-        Some(match look.question {
-            HistoryFunction::Count => integer(self.history.count(look, self.present)),
-            HistoryFunction::Distinct => integer(self.history.distinct(look, self.present)),
+        Some(match query.function {
+            HistoryFunction::Count => integer(self.history.count(query, self.current)),
+            HistoryFunction::Distinct => integer(self.history.distinct(query, self.current)),
             HistoryFunction::Since => {
-                let text = format!("{}ms", self.history.since_ms(look, self.present));
+                let text = format!("{}ms", self.history.since_ms(query, self.current));
                 CowVal::owned(CelString::from(text))
             }
         })
     }
 }
 
-/// The number of an XID; 0: it is none, or has none.
+/// Returns the event's XID code, or 0 if the event is not an XID or has no valid code.
 pub(super) fn code(event: &HealthEvent) -> u32 {
     if event.event_type() != HealthEventType::Xid {
         return 0;
     }
     let text = event.metrics.get("xid_code").map(String::as_str).unwrap_or_default();
-    // As rules see it: `79.0` is a number too.
+    // The code is parsed as a float because rules also treat `79.0` as a number.
     let number = text.parse::<f64>().unwrap_or_default();
     if number.fract() == 0.0 && (1.0..=65_535.0).contains(&number) {
-        // The range has been looked at.
         #[allow(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
@@ -179,16 +187,17 @@ pub(super) fn code(event: &HealthEvent) -> u32 {
     0
 }
 
-/// What tells an event from others: the id that its agent gave it. Without one its own time, GPU, kind and figures; without
-/// a time either, the report that it came with and its place there, or every such event after the first would be taken for
-/// a repetition.
+/// Returns the hash used to deduplicate an event. The hash covers the agent-assigned event ID if
+/// there is one, and otherwise the event's time, GPU, type and metrics. If the time is also
+/// missing, the request ID and the event's index replace it, so that separate events are not
+/// mistaken for duplicates.
 fn identity(event: &HealthEvent, (request_id, position): (&str, usize)) -> u64 {
     let mut hasher = blake3::Hasher::new();
     let mut part = |bytes: &[u8]| {
         hasher.update(&(bytes.len() as u64).to_le_bytes());
         hasher.update(bytes);
     };
-    // A further report of a fault has the identity of the first.
+    // A repeated report of a fault gets the same identity as the first report.
     let id = event.metrics.get(REPEAT_OF).unwrap_or(&event.event_id);
     if !id.is_empty() {
         part(id.as_bytes());

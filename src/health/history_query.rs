@@ -11,96 +11,99 @@ use navarch_proto::api::HealthEventType;
 
 use super::event::{KINDS, type_name};
 
-/// Under this name and its number a condition's look is a variable; nobody can write such a name.
+/// Prefix of the variable that replaces a history query in a condition, followed by the query's
+/// index. Users cannot write this name because `@` is not valid in CEL identifiers.
 pub(super) const VARIABLE: &str = "@history";
-/// Looks that all rules of a policy take; the same one counts once.
-const MAX_LOOKS: usize = 64;
-/// The shortest window.
-const SHORTEST_MS: u64 = 1_000;
-/// Whose history it is, besides the node's.
-const OWN_GPU: &str = "gpu";
+/// Maximum number of distinct history queries in a policy.
+const MAX_QUERIES: usize = 64;
+/// Minimum window of a history query, in milliseconds.
+const MIN_WINDOW_MS: u64 = 1_000;
+/// The field in `history.gpu`, which restricts a query to the event's GPU.
+const GPU_FIELD: &str = "gpu";
 
-/// What a look answers.
+/// The function that a history query calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum HistoryFunction {
-    /// How many events there were.
+    /// Number of matching events.
     Count,
-    /// How many XID numbers.
+    /// Number of distinct XID codes.
     Distinct,
-    /// How long ago the last one before the present event was.
+    /// Time since the last matching event before the current event.
     Since,
 }
 
-/// A look at a node's history: `history.count("xid:63", "24h")`, or `history.gpu.count(...)` for the event's own GPU.
+/// A query of a node's event history, such as `history.count("xid:63", "24h")`.
+/// `history.gpu.count(...)` considers only the event's GPU.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct HistoryQuery {
-    pub(super) question: HistoryFunction,
-    /// Of the event's own GPU, not of the whole node.
-    pub(super) own_gpu: bool,
+    pub(super) function: HistoryFunction,
+    /// Whether the query covers only the current event's GPU instead of the whole node.
+    pub(super) same_gpu: bool,
     pub(super) kind: HealthEventType,
-    /// One XID number alone.
+    /// Restricts the query to one XID code.
     pub(super) code: Option<u32>,
     pub(super) window_ms: u64,
 }
 
-/// The looks that a policy's conditions take, found while they are compiled.
+/// Collects the history queries in a policy's conditions during compilation.
 #[derive(Clone, Default)]
 pub(super) struct HistoryQueries(Arc<Mutex<Vec<HistoryQuery>>>);
 
 impl HistoryQueries {
-    /// Has an environment's compiler put a variable in the place of each look.
+    /// Registers CEL macros that replace each history query with a variable.
     pub(super) fn declare(&self, environment: &mut Env) {
-        for (name, question) in [
+        for (name, function) in [
             ("count", HistoryFunction::Count),
             ("distinct", HistoryFunction::Distinct),
             ("since", HistoryFunction::Since),
         ] {
-            let looks = self.clone();
+            let queries = self.clone();
             let expand = move |helper: &mut MacroExprHelper<'_>,
                                target: &mut Option<IdedExpr>,
                                arguments: &mut Vec<IdedExpr>| {
-                let Some((target, own_gpu)) = whose(target.as_ref()) else { return Ok(None) };
-                let look = read(question, own_gpu, (target, arguments))
-                    .and_then(|look| looks.number(look).map_err(|message| (target, message)));
-                let number = look.map_err(|(id, message)| helper.new_error(id, message))?;
-                Ok(Some(variable(helper, question, number)))
+                let Some((target, same_gpu)) = history_target(target.as_ref()) else {
+                    return Ok(None);
+                };
+                let query = read(function, same_gpu, (target, arguments))
+                    .and_then(|query| queries.number(query).map_err(|message| (target, message)));
+                let number = query.map_err(|(id, message)| helper.new_error(id, message))?;
+                Ok(Some(variable(helper, function, number)))
             };
             if let Err(error) = environment.add_macro(Macro::receiver_var_arg(name, expand)) {
-                tracing::error!(%error, "rules cannot look at the history");
+                tracing::error!(%error, "failed to register a history function for health rules");
             }
         }
     }
 
-    /// All of them; a look's place is its number.
+    /// Takes the collected queries. A query's index is the number in its variable name.
     pub(super) fn take(&self) -> Vec<HistoryQuery> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn number(&self, look: HistoryQuery) -> Result<usize, String> {
-        let mut looks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(number) = looks.iter().position(|known| *known == look) {
+    fn number(&self, query: HistoryQuery) -> Result<usize, String> {
+        let mut queries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(number) = queries.iter().position(|known| *known == query) {
             return Ok(number);
         }
-        if looks.len() == MAX_LOOKS {
-            return Err(format!(
-                "more than {MAX_LOOKS} different looks at the history in one policy"
-            ));
+        if queries.len() == MAX_QUERIES {
+            return Err(format!("more than {MAX_QUERIES} distinct history queries in one policy"));
         }
-        looks.push(look);
-        Ok(looks.len() - 1)
+        queries.push(query);
+        Ok(queries.len() - 1)
     }
 }
 
-/// An expression's id, and what is wrong with it.
-type Mistake = (u64, String);
+/// An expression ID and an error message.
+type QueryError = (u64, String);
 
-/// The id of `history` or `history.gpu`, and whether it is the latter; none: another call of that name.
-fn whose(target: Option<&IdedExpr>) -> Option<(u64, bool)> {
+/// Returns the expression ID of a call target that is `history` or `history.gpu`, and whether it is
+/// `history.gpu`. Returns `None` for any other target.
+fn history_target(target: Option<&IdedExpr>) -> Option<(u64, bool)> {
     let target = target?;
     let is_history = |expr: &Expr| matches!(expr, Expr::Ident(name) if name == "history");
     match &target.expr {
         expr if is_history(expr) => Some((target.id, false)),
-        Expr::Select(select) if is_history(&select.operand.expr) && select.field == OWN_GPU => {
+        Expr::Select(select) if is_history(&select.operand.expr) && select.field == GPU_FIELD => {
             Some((target.id, true))
         }
         _ => None,
@@ -108,11 +111,11 @@ fn whose(target: Option<&IdedExpr>) -> Option<(u64, bool)> {
 }
 
 fn read(
-    question: HistoryFunction,
-    own_gpu: bool,
+    function: HistoryFunction,
+    same_gpu: bool,
     (target, arguments): (u64, &[IdedExpr]),
-) -> Result<HistoryQuery, Mistake> {
-    let (kind, window) = match (question, arguments) {
+) -> Result<HistoryQuery, QueryError> {
+    let (kind, window) = match (function, arguments) {
         (HistoryFunction::Since, [kind]) => (kind, None),
         (HistoryFunction::Count | HistoryFunction::Distinct, [kind, window]) => {
             (kind, Some(window))
@@ -126,18 +129,18 @@ fn read(
         }
     };
     let (kind, code) = read_kind(kind)?;
-    let distinct = question == HistoryFunction::Distinct;
+    let distinct = function == HistoryFunction::Distinct;
     if distinct && (kind != HealthEventType::Xid || code.is_some()) {
         let hint =
             "`distinct` counts different XID numbers, so it takes \"xid\" alone; use `count`";
         return Err((target, hint.to_owned()));
     }
     let window_ms = window.map_or(Ok(RETAIN_HISTORY_MS), read_window)?;
-    Ok(HistoryQuery { question, own_gpu, kind, code, window_ms })
+    Ok(HistoryQuery { function, same_gpu, kind, code, window_ms })
 }
 
-/// `xid`, or `xid:63` for one number alone.
-fn read_kind(argument: &IdedExpr) -> Result<(HealthEventType, Option<u32>), Mistake> {
+/// Parses an event type argument: a type such as `xid`, or `xid:63` for a single XID code.
+fn read_kind(argument: &IdedExpr) -> Result<(HealthEventType, Option<u32>), QueryError> {
     let text = literal(argument, "a kind of event, like \"xid\" or \"xid:63\"")?;
     let (word, code) = match text.split_once(':') {
         Some((word, code)) => (word, Some(code)),
@@ -147,7 +150,7 @@ fn read_kind(argument: &IdedExpr) -> Result<(HealthEventType, Option<u32>), Mist
     let Some(kind) = KINDS.iter().find(|kind| type_name(**kind) == word) else {
         let hint = match nearest(word, &names) {
             Some(near) => format!("did you mean \"{near}\"?"),
-            None => format!("there are {}", names.join(", ")),
+            None => format!("valid kinds are {}", names.join(", ")),
         };
         return Err((argument.id, format!("unknown kind of event `{word}`; {hint}")));
     };
@@ -158,38 +161,42 @@ fn read_kind(argument: &IdedExpr) -> Result<(HealthEventType, Option<u32>), Mist
     }
     match code.parse::<u32>() {
         Ok(number) if number > 0 => Ok((*kind, Some(number))),
-        _ => Err((argument.id, format!("`{code}` is no XID number; write one like \"xid:63\""))),
+        _ => {
+            Err((argument.id, format!("`{code}` is not an XID number; write one like \"xid:63\"")))
+        }
     }
 }
 
-fn read_window(argument: &IdedExpr) -> Result<u64, Mistake> {
+fn read_window(argument: &IdedExpr) -> Result<u64, QueryError> {
     let text = literal(argument, "a window, like \"10m\" or \"24h\"")?;
     let window = parse_duration(text).map_err(|error| (argument.id, error.to_string()))?;
     let window_ms = u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
-    if !(SHORTEST_MS..=RETAIN_HISTORY_MS).contains(&window_ms) {
-        let (least, most) = (format_millis(SHORTEST_MS), format_millis(RETAIN_HISTORY_MS));
-        let message = format!("a window of {text}, and it may be {least} to {most}");
+    if !(MIN_WINDOW_MS..=RETAIN_HISTORY_MS).contains(&window_ms) {
+        let (least, most) = (format_millis(MIN_WINDOW_MS), format_millis(RETAIN_HISTORY_MS));
+        let message = format!("window {text} is out of range; it must be from {least} to {most}");
         return Err((argument.id, message));
     }
     Ok(window_ms)
 }
 
-/// What is looked for is written out, so that it is checked before anything breaks.
-fn literal<'a>(argument: &'a IdedExpr, what: &str) -> Result<&'a str, Mistake> {
+/// Returns a string literal argument. Arguments must be literals so that they can be validated at
+/// compile time.
+fn literal<'a>(argument: &'a IdedExpr, what: &str) -> Result<&'a str, QueryError> {
     match &argument.expr {
         Expr::Literal(LiteralValue::String(text)) => Ok(text.inner()),
         _ => Err((argument.id, format!("expected {what}, in quotes"))),
     }
 }
 
-/// The variable that holds a look's answer; a time is a text there, for want of another way to make one.
+/// Builds the expression that reads a query's result. The result of `since` is passed as a string
+/// and wrapped in `duration(...)` because there is no other way to construct a duration.
 fn variable(
     helper: &mut MacroExprHelper<'_>,
-    question: HistoryFunction,
+    function: HistoryFunction,
     number: usize,
 ) -> IdedExpr {
     let variable = helper.next_expr(Expr::Ident(format!("{VARIABLE}{number}")));
-    match question {
+    match function {
         HistoryFunction::Count | HistoryFunction::Distinct => variable,
         HistoryFunction::Since => helper.next_expr(Expr::Call(CallExpr {
             func_name: "duration".to_owned(),

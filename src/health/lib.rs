@@ -1,34 +1,35 @@
-//! Health policy: what a GPU's events mean, said in CEL. The only importer of the CEL crate.
+//! Health policy: CEL rules that classify GPU events. No other module imports the CEL crate.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `policy` | [`Policy`]: compile a policy file, judge a report |
-//! | `rule` | its compiled rules, and what it takes to evaluate them |
-//! | `evaluation` | what they make of the events of one report |
-//! | `decider` | the check or the rule that decided, and its words |
-//! | `health_evaluator`, `judging` | [`HealthEvaluator`]: judges reports by the fleet's policy; one report, event by event |
+//! | `policy` | [`Policy`]: compiles a policy file and evaluates a report |
+//! | `rule` | compiled rules and the data needed to evaluate them |
+//! | `evaluation` | applies the rules to the events of one report |
+//! | `deciding_rule` | the check or rule that determined the result, and its reason |
+//! | `health_evaluator`, `report_evaluation` | [`HealthEvaluator`]: evaluates reports with the fleet's policy, event by event |
 //! | `verdict` | [`Verdict`], [`RuleFailure`] and [`ShadowedRule`] |
-//! | `history_query`, `history` | `history.count(...)` and the like: in a condition, and what they answer; [`Past`] |
-//! | `bounds`, `cost` | how large a report may be, and how long a condition may take on the worst event |
-//! | `built_in.yaml` | the policy that holds where none is configured |
-//! | `file` | a policy file's YAML: keys, lengths, names |
-//! | `condition` | a condition's CEL, compiled and bounded |
-//! | `references` | which names a condition may use, and how much work it may ask for |
-//! | `patterns` | its regular expressions, compiled once |
-//! | `place` | from a place in a condition to the place in the file |
-//! | `event` | an event as a rule sees it |
-//! | `xid` | what XIDs mean: NVIDIA's catalogue as data |
-//! | `error` | [`PolicyError`], [`JudgeError`] |
+//! | `history_query`, `history` | parses and answers queries such as `history.count(...)`; [`ReportContext`] |
+//! | `bounds`, `cost` | limits on report size and on the worst-case cost of a condition |
+//! | `built_in.yaml` | the default policy |
+//! | `file` | parses and validates a policy file's YAML |
+//! | `condition` | compiles and validates a CEL condition |
+//! | `references` | checks the names and the complexity of a condition |
+//! | `patterns` | precompiled regular expressions |
+//! | `position` | maps a position in a condition to a position in the file |
+//! | `event` | converts an event to the CEL variable `event` |
+//! | `xid` | NVIDIA's XID catalog as data |
+//! | `error` | [`PolicyError`], [`ReportError`] |
 //!
-//! Rules are tried in order, and the first that matches an event gives its result; without a match
-//! the event is healthy. The worst event gives the report's result. A rule that cannot be evaluated
-//! is reported and does not match; an event for which no rule can be evaluated is degraded. A rule on trial
-//! (`shadow: true`) is evaluated in its place, told of when it matches, and otherwise not there.
+//! Rules are tried in order, and the first matching rule determines an event's result. An event
+//! that matches no rule is healthy. The worst event determines the report's result. A rule that
+//! fails to evaluate is reported and does not match. If no rule can be evaluated, the event is
+//! degraded. A shadow rule (`shadow: true`) is evaluated in order and its matches are reported, but
+//! it has no effect on the result.
 
 mod bounds;
 mod condition;
 mod cost;
-mod decider;
+mod deciding_rule;
 mod error;
 mod evaluation;
 mod event;
@@ -36,11 +37,11 @@ mod file;
 mod health_evaluator;
 mod history;
 mod history_query;
-mod judging;
 mod patterns;
-mod place;
 mod policy;
+mod position;
 mod references;
+mod report_evaluation;
 mod rule;
 mod verdict;
 mod xid;
@@ -60,12 +61,16 @@ mod policy_test;
 #[cfg(test)]
 mod shadow_test;
 
-pub use decider::CHECK_NAME;
-pub use error::{JudgeError, PolicyError};
+pub use deciding_rule::CHECK_NAME;
+#[allow(deprecated, reason = "released name")]
+pub use error::JudgeError;
+pub use error::{PolicyError, ReportError};
 pub use health_evaluator::HealthEvaluator;
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released name")]
 pub use health_evaluator::Judge;
+#[allow(deprecated, reason = "released name")]
 pub use history::Past;
+pub use history::ReportContext;
 pub use policy::Policy;
 #[doc(hidden)]
 pub use verdict::status_word;

@@ -8,16 +8,16 @@ use regex_automata::{
     util::syntax,
 };
 
-/// Bytes of a regular expression.
+/// Maximum length of a regular expression, in bytes.
 const MAX_PATTERN: usize = 256;
-/// Bytes of memory that one may compile to.
+/// Maximum size of one compiled regular expression, in bytes.
 const MAX_COMPILED: usize = 256 * 1024;
-/// Bytes of memory that all of a policy may compile to.
+/// Maximum total size of a policy's compiled regular expressions, in bytes.
 const MAX_ALL_COMPILED: usize = 2 << 20;
 
-/// A policy's regular expressions, compiled once to automata that take the same short time for each byte of a text
-/// whatever the expression: one that would need too many states for that is refused. Classes such as `\d` and `\w` are
-/// those of ASCII, and texts are matched byte by byte.
+/// A policy's regular expressions, compiled once to DFAs so that matching takes constant time per
+/// input byte. An expression that needs too many states is rejected. Classes such as `\d` and `\w`
+/// are ASCII-only, and input is matched as bytes.
 #[derive(Default)]
 pub(super) struct Patterns {
     compiled: HashMap<String, dense::DFA<Vec<u32>>>,
@@ -25,7 +25,7 @@ pub(super) struct Patterns {
 }
 
 impl Patterns {
-    /// Compiles a regular expression, or says why not.
+    /// Compiles and stores a regular expression. The error is a message for the policy's author.
     pub(super) fn add(&mut self, pattern: &str) -> Result<(), String> {
         if pattern.len() > MAX_PATTERN {
             let bytes = pattern.len();
@@ -44,7 +44,8 @@ impl Patterns {
                  of memory; use fewer"
             ),
             None => format!(
-                "the regular expression needs more than {MAX_COMPILED} bytes of memory; repeat less"
+                "the regular expression needs more than {MAX_COMPILED} bytes of memory; use \
+                 smaller repetition counts"
             ),
         })?;
         self.bytes += compiled.memory_usage();
@@ -52,7 +53,7 @@ impl Patterns {
         Ok(())
     }
 
-    /// Gives a context the function `matches`, if any rule uses it.
+    /// Adds the `matches` function to a CEL context if any rule uses it.
     pub(super) fn provide(self: &Arc<Self>, context: &mut Context<'_, '_>) -> Result<(), String> {
         if self.compiled.is_empty() {
             return Ok(());
@@ -66,7 +67,8 @@ impl Patterns {
     }
 
     fn is_match(&self, pattern: &str, text: &str) -> Result<bool, ExecutionError> {
-        // Conditions with a pattern that is not written out have been refused.
+        // The lookup cannot fail, because conditions with a non-literal pattern are rejected at
+        // compile time.
         let wrong = |message: &str| ExecutionError::function_error("matches", message);
         let compiled = self.compiled.get(pattern).ok_or_else(|| wrong("an unknown pattern"))?;
         let found = compiled.try_search_fwd(&Input::new(text).earliest(true));
@@ -74,7 +76,7 @@ impl Patterns {
     }
 }
 
-/// The automaton; no error: it needs more memory than it may.
+/// Compiles a pattern to a DFA. `Err(None)` means that the DFA exceeds the size limit.
 fn compile(pattern: &str, limit: usize) -> Result<dense::DFA<Vec<u32>>, Option<String>> {
     let nfa = thompson::Compiler::new()
         .configure(thompson::Config::new().nfa_size_limit(Some(limit)).utf8(false))
@@ -89,7 +91,7 @@ fn compile(pattern: &str, limit: usize) -> Result<dense::DFA<Vec<u32>>, Option<S
     built.map_err(|error| (!error.is_size_limit_exceeded()).then(|| chain(&error)))
 }
 
-/// What an error says, with its cause.
+/// Formats an error together with its source.
 fn chain(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
 }

@@ -6,27 +6,28 @@ use navarch_proto::api::ReportHealthRequest;
 
 use super::{
     condition, cost,
-    error::{JudgeError, PolicyError},
+    error::{PolicyError, ReportError},
     file::{self, RuleText},
-    history::Past,
+    history::ReportContext,
     history_query::HistoryQueries,
-    judging::Judging,
     patterns::Patterns,
+    report_evaluation::ReportEvaluation,
     rule::{Rule, Rules},
     verdict::Verdict,
     xid::XidActions,
 };
 
-/// The policy that holds where none is configured.
+/// The default policy, used when none is configured.
 const BUILT_IN: &str = include_str!("built_in.yaml");
 
-/// Stack of the compiling thread: the parser recurses as deep as a condition is nested.
+/// Stack size of the compiler thread. The CEL parser recurses once per nesting level of a
+/// condition.
 const COMPILER_STACK: usize = 64 << 20;
-/// What all rules together may cost on one event, as `cost` estimates it: half of what a busy machine allows, which is
-/// 10 ms.
+/// Maximum estimated cost of all rules for one event. This is half of the 10 ms target, which
+/// leaves headroom on a busy machine.
 const MAX_COST_NS: u64 = 5_000_000;
 
-/// A compiled health policy. Cheap to share, never changes.
+/// A compiled health policy. It is immutable and cheap to share.
 pub struct Policy {
     name: String,
     for_first_release: Result<(), &'static str>,
@@ -41,22 +42,22 @@ impl fmt::Debug for Policy {
 }
 
 impl Policy {
-    /// Compiles a policy file's text; an empty one stands for the built-in policy. Blocks for
-    /// milliseconds on a thread with a deep stack. `revision` is the fleet state's, and comes back
-    /// in every verdict.
+    /// Compiles a policy from YAML. An empty string selects the built-in policy. Blocks for
+    /// milliseconds while a thread with a large stack compiles. `revision` is the policy revision
+    /// in the fleet state and is copied to every verdict.
     ///
     /// # Errors
     ///
-    /// [`PolicyError`], with every problem found, the rule it is in and its place.
+    /// Returns a [`PolicyError`] that lists every problem with its rule and position.
     pub fn compile(yaml: &str, revision: u64) -> Result<Self, PolicyError> {
         Self::compile_file("health policy", yaml, revision)
     }
 
-    /// [`compile`](Self::compile) for a file whose name is known, for messages.
+    /// Like [`compile`](Self::compile), but uses `file_name` in error messages.
     ///
     /// # Errors
     ///
-    /// As [`compile`](Self::compile).
+    /// Same as [`compile`](Self::compile).
     pub fn compile_file(file_name: &str, yaml: &str, revision: u64) -> Result<Self, PolicyError> {
         let (file_name, text) = match yaml {
             "" => ("built-in policy", BUILT_IN),
@@ -65,7 +66,8 @@ impl Policy {
         let compile = || Self::compile_here(file_name, text, revision);
         let mut policy = with_deep_stack("policy-compiler", COMPILER_STACK, compile)??;
         if yaml.is_empty() {
-            // They have a built-in policy of their own.
+            // Replicas of 0.1.0 use their own built-in policy, so they always accept an empty
+            // policy.
             policy.for_first_release = Ok(());
         }
         Ok(policy)
@@ -76,9 +78,9 @@ impl Policy {
         let Some(file) = file::read(&report, text) else {
             return Err(report.refuse().into());
         };
-        let looks = HistoryQueries::default();
+        let queries = HistoryQueries::default();
         let mut environment = condition::environment();
-        looks.declare(&mut environment);
+        queries.declare(&mut environment);
         let mut patterns = Patterns::default();
         let rules = file.rules.iter().filter_map(|rule| {
             let program = condition::compile(&environment, &report, rule, &mut patterns)?;
@@ -97,7 +99,7 @@ impl Policy {
                 all: rules,
                 unusable: false,
                 revision,
-                looks: looks.take(),
+                queries: queries.take(),
                 xid_actions: file.xid_actions,
                 environment: Arc::new(environment),
                 patterns: Arc::new(patterns),
@@ -105,7 +107,7 @@ impl Policy {
         })
     }
 
-    /// What stands in for a policy that does not compile: no rule can be evaluated, so that every event is degraded.
+    /// Returns the fallback for a policy that does not compile. It treats every event as degraded.
     pub(super) fn unusable(revision: u64) -> Self {
         Self {
             name: "unusable".to_owned(),
@@ -114,7 +116,7 @@ impl Policy {
                 all: Vec::new(),
                 unusable: true,
                 revision,
-                looks: Vec::new(),
+                queries: Vec::new(),
                 xid_actions: XidActions::new(),
                 environment: Arc::new(condition::environment()),
                 patterns: Arc::default(),
@@ -122,69 +124,76 @@ impl Policy {
         }
     }
 
-    /// Why replicas of 0.1.0 refuse the file, if they do.
+    /// Checks that 0.1.0 replicas accept the policy. The error explains why they would not.
     #[doc(hidden)]
     pub fn for_first_release(&self) -> Result<(), &'static str> {
         self.for_first_release
     }
 
-    /// `metadata.name` of the file.
+    /// Returns `metadata.name` from the policy file.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The revision it was compiled for.
+    /// Returns the revision that the policy was compiled with.
     pub fn revision(&self) -> u64 {
         self.rules.revision
     }
 
-    /// The rules' names, in their order.
+    /// Returns the rule names in evaluation order.
     pub fn rule_names(&self) -> impl Iterator<Item = &str> {
         self.rules.all.iter().map(|rule| rule.name.as_str())
     }
 
-    /// The names of the rules on trial.
+    /// Returns the names of the shadow rules.
     pub fn shadow_rules(&self) -> impl Iterator<Item = &str> {
         self.rules.all.iter().filter(|rule| rule.shadow).map(|rule| rule.name.as_str())
     }
 
-    /// What all rules together cost on one event at most, in microseconds, as estimated from their conditions.
-    pub fn most_us(&self) -> u64 {
+    /// Returns the estimated worst-case cost of all rules for one event, in microseconds.
+    pub fn max_cost_us(&self) -> u64 {
         self.rules.all.iter().map(|rule| rule.cost_ns).sum::<u64>().div_ceil(1_000)
     }
 
-    /// Whether any rule looks at the history.
+    /// The old name of [`Self::max_cost_us`].
+    #[deprecated(since = "0.3.0", note = "renamed to `max_cost_us`")]
+    pub fn most_us(&self) -> u64 {
+        self.max_cost_us()
+    }
+
+    /// Returns whether any rule queries the event history.
     pub fn looks_back(&self) -> bool {
-        !self.rules.looks.is_empty()
+        !self.rules.queries.is_empty()
     }
 
-    /// Judges a report of a node without a past.
+    /// Evaluates a report as if the node had no event history.
     ///
     /// # Errors
     ///
-    /// [`JudgeError`] for a report beyond the bounds; nothing of it has been judged.
-    pub fn judge(&self, report: &ReportHealthRequest) -> Result<Verdict, JudgeError> {
-        self.judge_after(report, Past::default())
+    /// Returns [`ReportError`] if the report exceeds a size limit. No part of it is evaluated.
+    pub fn judge(&self, report: &ReportHealthRequest) -> Result<Verdict, ReportError> {
+        self.judge_after(report, ReportContext::default())
     }
 
-    /// Judges a report: its check results as they are, its events by the rules, each after what the node reported
-    /// before. An empty result is unknown.
+    /// Evaluates a report. Check results apply unchanged, and events are evaluated by the rules
+    /// against the node's event history. An empty report has the status unknown.
     ///
     /// # Errors
     ///
-    /// [`JudgeError`] for a report beyond the bounds; nothing of it has been judged.
+    /// Returns [`ReportError`] if the report exceeds a size limit. No part of it is evaluated.
     pub fn judge_after(
         &self,
         report: &ReportHealthRequest,
-        past: Past<'_>,
-    ) -> Result<Verdict, JudgeError> {
-        let mut judging = Judging::begin(&self.rules, report, past)?;
-        while judging.step() {}
-        Ok(judging.verdict())
+        past: ReportContext<'_>,
+    ) -> Result<Verdict, ReportError> {
+        let mut evaluation = ReportEvaluation::begin(&self.rules, report, past)?;
+        while evaluation.step() {}
+        Ok(evaluation.verdict())
     }
 }
 
-/// That the worst event cannot hold a replica up.
+/// Reports a problem if the rules' total worst-case cost exceeds the limit, so that no event can
+/// stall a replica.
 fn check_cost(report: &Report, rules: &[Rule], texts: &[RuleText]) {
     let total = rules.iter().map(|rule| rule.cost_ns).fold(0, u64::saturating_add);
     let Some(costliest) = rules.iter().max_by_key(|rule| rule.cost_ns) else { return };
@@ -193,8 +202,8 @@ fn check_cost(report: &Report, rules: &[Rule], texts: &[RuleText]) {
     }
     let Some(text) = texts.iter().find(|text| text.name == costliest.name) else { return };
     let message = format!(
-        "rule `{}`: the rules may take {} us on one event, and at most {} us are allowed; this one may take {} us: \
-         loop less, or look at less text in each round",
+        "rule `{}`: the rules may take {} us on one event, and at most {} us are allowed; this \
+         one may take {} us: use fewer loops, or process less text per iteration",
         costliest.name,
         total / 1_000,
         MAX_COST_NS / 1_000,

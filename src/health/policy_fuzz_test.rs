@@ -1,4 +1,4 @@
-//! Policies and events that nobody has thought of.
+//! Fuzz tests of health policies and health reports.
 
 use std::{cell::Cell, collections::BTreeMap};
 
@@ -10,7 +10,7 @@ use prost::Message as _;
 
 use super::Policy;
 
-/// What conditions are made of.
+/// The fuzzer's dictionary of condition fragments.
 const WORDS: [&str; 28] = [
     "event.event_type",
     "event.metrics",
@@ -64,7 +64,7 @@ fn report() -> ReportHealthRequest {
     }
 }
 
-/// A policy that looks back.
+/// A seed policy that queries the event history.
 const HISTORY: &str = r#"version: v1
 rules:
   - name: row-remap
@@ -75,7 +75,7 @@ rules:
     result: degraded
 "#;
 
-/// Mostly comments, so that many changes leave a policy that compiles.
+/// A seed policy that consists mostly of comments, so that many mutations still compile.
 const XIDS: &str = r#"# What this fleet makes of the errors of its GPUs. Whoever changes it tries it first, on the events of a bad day:
 #
 #   navarch policy test -f policy.yaml --event @bad-day.json
@@ -91,9 +91,8 @@ rules:
   - {name: broken, condition: event.xid.action == "reset-gpu", result: unhealthy}
 "#;
 
-/// Without it a policy that is applied could end the replicas that compile it, or a report those that judge by it.
 #[test]
-fn fuzz_policies_compile_or_are_refused() {
+fn fuzz_policy_compilation_never_panics() {
     let report = report();
     let compiled = Cell::new(0);
     let target = Target::text("health-policy", &WORDS).cases(300);
@@ -111,10 +110,8 @@ fn fuzz_policies_compile_or_are_refused() {
     assert!(compiled.get() > 10, "{}", compiled.get());
 }
 
-/// Without it one agent's report could end the leader, and the same report the next one; or be judged one way here and
-/// another there.
 #[test]
-fn fuzz_reports_are_judged_or_refused() {
+fn fuzz_report_evaluation_is_deterministic_and_never_panics() {
     let policies = [Policy::compile("", 3).unwrap(), Policy::compile(HISTORY, 3).unwrap()];
     let events = |verdict: &super::Verdict| -> BTreeMap<String, usize> {
         verdict.failures.iter().map(|failure| (failure.rule.clone(), failure.events)).collect()

@@ -1,12 +1,11 @@
-//! Policy files of one's own: what they see, what they may not do, and where their mistakes are
-//! shown.
+//! Tests of custom health policies: available fields, limits and error positions.
 
 use navarch_proto::api::{
     HealthCheckResult, HealthEvent, HealthEventType, HealthStatus, HealthWatchSystem,
     ReportHealthRequest,
 };
 
-use super::{JudgeError, Policy, PolicyError};
+use super::{Policy, PolicyError, ReportError};
 
 fn policy(conditions: &[(&str, &str)]) -> String {
     let mut text = "version: v1\nrules:\n".to_owned();
@@ -55,9 +54,8 @@ fn report(events: Vec<HealthEvent>) -> ReportHealthRequest {
     ReportHealthRequest { events, ..ReportHealthRequest::default() }
 }
 
-/// Without it a rule could see another event than the one that the contract describes.
 #[test]
-fn what_a_rule_sees() {
+fn rules_can_read_all_documented_event_fields() {
     for condition in [
         "event.event_type == 'ecc_sbe'",
         "event.system == 'DCGM_HEALTH_WATCH_MEM'",
@@ -92,8 +90,8 @@ fn what_a_rule_sees() {
     }
 }
 
-/// A condition; where its mistake is shown, if that is told; what is said.
-const MISTAKES: [(&str, &str, &str); 19] = [
+/// Invalid conditions, each with the expected error position (empty if not checked) and message.
+const INVALID_CONDITIONS: [(&str, &str, &str); 19] = [
     ("event.message.matches('a(b')", "", "not a regular expression"),
     (
         "event.event_typ == 'xid'",
@@ -109,7 +107,7 @@ const MISTAKES: [(&str, &str, &str); 19] = [
     (
         "event.event_type == xid",
         "5:27",
-        "unknown name `xid`: a rule knows `event` and `history`; text is written in quotes",
+        "unknown name `xid`: the variables are `event` and `history`; strings must be quoted",
     ),
     ("event.message.beginsWith('x')", "5:31", "unknown function `beginsWith`"),
     ("true &&\n  (event.gpu_index == ", "6:28", "Syntax error"),
@@ -119,18 +117,17 @@ const MISTAKES: [(&str, &str, &str); 19] = [
     ("event.metrics.map(m, m)", "", "the condition is not a boolean"),
     ("event.metrics.all(a, event.metrics.all(b, a == b))", "", "a loop within a loop"),
     ("event.metrics.all(event, true)", "", "`event` cannot be a loop's variable"),
-    ("event[event.message] == 'x'", "5:18", "a field of `event` is named by a text in quotes"),
+    ("event[event.message] == 'x'", "5:18", "`event` must be indexed with a string literal"),
     ("event.message.matches(event.gpu_uuid)", "", "`matches` takes a regular expression in quotes"),
     ("event.message.matches('a{1000}{1000}')", "", "needs more than 262144 bytes of memory"),
     ("event.?message.hasValue()", "", "unsupported syntax"),
     ("optional.none().hasValue()", "", "unknown name `optional`"),
-    ("Foo{a: 1} == Foo{a: 1}", "", "messages are not known here"),
+    ("Foo{a: 1} == Foo{a: 1}", "", "message literals are not supported"),
 ];
 
-/// Without it a mistake would only show when a GPU breaks.
 #[test]
-fn mistakes_are_shown_with_rule_and_place() {
-    for (condition, place, message) in MISTAKES {
+fn invalid_conditions_are_reported_with_rule_and_position() {
+    for (condition, place, message) in INVALID_CONDITIONS {
         let text = refusal(&policy(&[(condition, "unhealthy")]));
         assert!(text.contains("rules[0].condition: rule `rule-0`: "), "{condition}: {text}");
         assert!(text.contains(message), "{condition}: {text}");
@@ -138,9 +135,8 @@ fn mistakes_are_shown_with_rule_and_place() {
     }
 }
 
-/// Without it a policy of a few hundred bytes could stop every replica.
 #[test]
-fn conditions_are_bounded() {
+fn oversized_or_deeply_nested_conditions_are_rejected() {
     let nested = |left: &str, right: &str, times: usize| {
         format!("{}true{}", left.repeat(times), right.repeat(times))
     };
@@ -164,10 +160,8 @@ fn conditions_are_bounded() {
     );
 }
 
-/// Without it the deepest condition that is accepted could overflow the stack of the worker that
-/// judges.
 #[test]
-fn the_deepest_condition_is_evaluated_on_a_workers_stack() {
+fn deepest_allowed_condition_does_not_overflow_worker_stack() {
     let calls = 18;
     let deep = format!("{}'a'{} == 'a'", "string(".repeat(calls), ")".repeat(calls));
     let policy = Policy::compile(&policy(&[(&deep, "unhealthy")]), 1).expect("compiles");
@@ -176,9 +170,8 @@ fn the_deepest_condition_is_evaluated_on_a_workers_stack() {
     assert_eq!(overall.expect("runs"), HealthStatus::Unhealthy);
 }
 
-/// Without it a policy that does not fit the events would call broken machines healthy in silence.
 #[test]
-fn rules_that_cannot_be_evaluated() {
+fn failing_rules_are_reported_and_degrade_event_only_if_all_fail() {
     let failing = ("event.metrics.absent > 1", "unhealthy");
     let judge = |rules: &[(&str, &str)], events: usize| {
         let policy = Policy::compile(&policy(rules), 1).expect("compiles");
@@ -201,9 +194,8 @@ fn rules_that_cannot_be_evaluated() {
     assert_eq!(not_boolean.overall, HealthStatus::Degraded);
 }
 
-/// Without it the second of two rules that match could win.
 #[test]
-fn the_first_match_wins_even_if_it_is_milder() {
+fn first_matching_rule_wins_over_later_more_severe_rule() {
     let text = policy(&[("true", "healthy"), ("true", "unhealthy")]);
     let policy = Policy::compile(&text, 1).expect("compiles");
     assert_eq!(
@@ -212,42 +204,39 @@ fn the_first_match_wins_even_if_it_is_milder() {
     );
 }
 
-/// Without it a policy could not be shared between the tasks that judge.
 #[test]
-fn a_policy_is_shared() {
+fn policy_is_send_and_sync() {
     fn shared<T: Send + Sync + 'static>() {}
     shared::<Policy>();
 }
 
-/// Without it one report could hold a replica for minutes.
 #[test]
-fn reports_are_bounded() {
+fn oversized_reports_are_rejected() {
     let policy = Policy::compile("", 1).expect("compiles");
     let many = report(vec![HealthEvent::default(); 1_001]);
     let refused = policy.judge(&many).expect_err("too many");
-    assert_eq!(refused, JudgeError::TooManyEvents { count: 1_001, limit: 1_000 });
+    assert_eq!(refused, ReportError::TooManyEvents { count: 1_001, limit: 1_000 });
     let mut wide = sample();
     wide.metrics = (0..257).map(|name| (name.to_string(), "1".to_owned())).collect();
     let refused = policy.judge(&report(vec![sample(), wide])).expect_err("too many");
-    assert_eq!(refused, JudgeError::TooManyMetrics { position: 1, count: 257, limit: 256 });
+    assert_eq!(refused, ReportError::TooManyMetrics { position: 1, count: 257, limit: 256 });
     let mut long = sample();
     long.message = "x".repeat(70_000);
     let refused = policy.judge(&report(vec![long])).expect_err("too long");
-    assert!(matches!(refused, JudgeError::EventTooLarge { position: 0, .. }));
+    assert!(matches!(refused, ReportError::EventTooLarge { position: 0, .. }));
 }
 
-/// Without it the policy files of the original would be refused, or one reach replicas that refuse it.
+/// Policy files for the Go implementation have no `version`, but 0.1.0 replicas require one.
 #[test]
-fn a_file_without_a_version_is_v1() {
+fn policy_without_version_compiles_but_is_incompatible_with_0_1_0() {
     let rules = "rules:\n  - {name: a, condition: 'true', result: healthy}\n";
     let versions = [rules.to_owned(), format!("version: v1\n{rules}")]
         .map(|text| Policy::compile(&text, 0).unwrap().for_first_release().is_ok());
     assert_eq!(versions, [false, true]);
 }
 
-/// Without it a slip in a policy's YAML would pass, or be told without its line.
 #[test]
-fn the_file_is_checked() {
+fn invalid_policy_yaml_is_rejected_with_position() {
     let rule = "  - {name: a, condition: 'true', result: healthy}\n";
     for (text, expected) in [
         ("version: v2\nrules:\n".to_owned() + rule, "1:10: version: unknown value `v2`"),
@@ -300,9 +289,10 @@ fn the_file_is_checked() {
     }
 }
 
-/// Without it clearing one rule's verdict would free a node that another rule condemned in the same report.
+/// Clearing one rule's verdict must not release a node that another rule found unhealthy in the
+/// same report.
 #[test]
-fn every_unhealthy_rule_and_check_of_a_report_is_told() {
+fn verdict_lists_every_unhealthy_rule_and_check() {
     let rules = "version: v1\nrules:\n  \
         - {name: pcie, condition: 'event.event_type == \"pcie\"', result: unhealthy}\n  \
         - {name: heat, condition: 'event.event_type == \"thermal\"', result: unhealthy}\n  \
@@ -332,13 +322,13 @@ fn every_unhealthy_rule_and_check_of_a_report_is_told() {
     };
     let verdict = policy.judge(&report).unwrap();
     assert_eq!(verdict.rule, "heat");
-    let told: Vec<_> = verdict.also.iter().map(|one| (&*one.rule, one.event.is_some())).collect();
-    assert_eq!(told, [("pcie", true), ("nvml", false)]);
+    let reported: Vec<_> =
+        verdict.also.iter().map(|one| (&*one.rule, one.event.is_some())).collect();
+    assert_eq!(reported, [("pcie", true), ("nvml", false)]);
 }
 
-/// Without it a fleet could not say what an XID means to it; or a slip in that would pass.
 #[test]
-fn xids_may_have_another_action() {
+fn xid_actions_override_the_catalog_and_are_validated() {
     let rule = "rules:\n  - {name: reset, condition: event.xid.action == \"reset-gpu\", result: unhealthy}\n";
     let policy = |actions: &str| Policy::compile(&format!("version: v1\n{actions}{rule}"), 0);
     let judge = |actions: &str, code: &str| {
@@ -361,7 +351,11 @@ fn xids_may_have_another_action() {
         assert!(error.contains(expected), "{error}");
     }
     assert!(policy("").unwrap().for_first_release().is_err(), "0.1.0 does not know `event.xid`");
-    assert_eq!(Policy::compile("", 0).unwrap().for_first_release(), Ok(()), "it has its own");
-    let slip = Policy::compile(&rule.replace("action", "acton"), 0).unwrap_err().to_string();
-    assert!(slip.contains("unknown field `event.xid.acton`"), "{slip}");
+    assert_eq!(
+        Policy::compile("", 0).unwrap().for_first_release(),
+        Ok(()),
+        "0.1.0 uses its own built-in policy"
+    );
+    let typo_error = Policy::compile(&rule.replace("action", "acton"), 0).unwrap_err().to_string();
+    assert!(typo_error.contains("unknown field `event.xid.acton`"), "{typo_error}");
 }

@@ -11,16 +11,16 @@ use super::{
     patterns::Patterns,
 };
 
-/// Nodes of one condition's tree; the longest built-in one has 34.
+/// Maximum number of nodes in a condition's syntax tree. The largest built-in condition has 34.
 const MAX_NODES: usize = 1_000;
-/// Levels of one condition's tree; the built-in policy needs 7. Evaluation recurses as deep on a
-/// worker's stack of 2 MiB, and takes some 40 KiB a level in a debug build.
+/// Maximum depth of a condition's syntax tree. The built-in policy needs 7. Evaluation recurses on
+/// a 2 MiB worker stack and uses about 40 KiB per level in a debug build.
 const MAX_DEPTH: usize = 20;
-/// Loops of one condition. Loops within loops are refused: a nested `map` of 200 bytes can burn
-/// seconds.
+/// Maximum number of loops in a condition. Nested loops are always rejected, because a 200-byte
+/// nested `map` can run for seconds.
 const MAX_LOOPS: usize = 8;
 
-/// Names that stand for types, as in `type(x) == int`.
+/// CEL type names, as in `type(x) == int`.
 const TYPES: [&str; 10] =
     ["bool", "int", "uint", "double", "string", "bytes", "list", "map", "null_type", "type"];
 
@@ -91,11 +91,11 @@ const OPERATORS: [&str; 18] = [
     operators::IN,
 ];
 
-/// A part of a condition that is not allowed: the part's id in the tree, and why.
+/// The ID of a disallowed expression in a condition, and the error message.
 pub(super) type Refusal = (u64, String);
 
-/// Looks for names that do not exist and for work that is not bounded. The regular expressions on
-/// the way are compiled into `patterns`.
+/// Checks a condition for unknown names and unbounded work. Compiles the condition's regular
+/// expressions into `patterns`.
 pub(super) fn check(root: &IdedExpr, patterns: &mut Patterns) -> Vec<Refusal> {
     let mut checker =
         Checker { bound: Vec::new(), nodes: 0, loops: 0, refusals: Vec::new(), patterns };
@@ -110,7 +110,7 @@ pub(super) fn check(root: &IdedExpr, patterns: &mut Patterns) -> Vec<Refusal> {
 }
 
 struct Checker<'a> {
-    /// Names that the loops around the present part have bound.
+    /// Variables bound by the loops that enclose the current expression.
     bound: Vec<&'a str>,
     nodes: usize,
     loops: usize,
@@ -123,7 +123,7 @@ impl<'a> Checker<'a> {
         self.refusals.push((id, message));
     }
 
-    /// `inside`: how many loops run this part.
+    /// Checks an expression recursively. `inside` is the number of enclosing loops.
     fn walk(&mut self, part: &'a IdedExpr, depth: usize, inside: usize) {
         self.nodes += 1;
         if self.nodes == MAX_NODES + 1 {
@@ -157,7 +157,7 @@ impl<'a> Checker<'a> {
             Expr::Struct(_) => {
                 self.refuse(
                     part.id,
-                    "messages are not known here; compare fields of `event`".to_owned(),
+                    "message literals are not supported; compare fields of `event`".to_owned(),
                 );
             }
             Expr::Comprehension(comprehension) => {
@@ -178,7 +178,7 @@ impl<'a> Checker<'a> {
                     "it has `count`, `distinct` and `since`, as in `history.count(\"xid\", \"24h\")`, and \
                      `history.gpu` has them for the event's own GPU"
                 }
-                _ => "a rule knows `event` and `history`; text is written in quotes",
+                _ => "the variables are `event` and `history`; strings must be quoted",
             };
             self.refuse(id, format!("unknown name `{name}`: {hint}"));
         }
@@ -191,7 +191,7 @@ impl<'a> Checker<'a> {
             let (field, known) = (&select.field, XID_FIELDS.join("` and `event.xid."));
             self.refuse(
                 id,
-                format!("unknown field `event.xid.{field}`; known are `event.xid.{known}`"),
+                format!("unknown field `event.xid.{field}`; valid fields are `event.xid.{known}`"),
             );
         }
         self.walk(&select.operand, depth + 1, inside);
@@ -213,7 +213,7 @@ impl<'a> Checker<'a> {
         if !known && name != operators::NOT_STRICTLY_FALSE {
             let hint = match navarch_config::nearest(name, &FUNCTIONS) {
                 Some(near) => format!("did you mean `{near}`?"),
-                None => format!("known are {}", FUNCTIONS.join(", ")),
+                None => format!("valid functions are {}", FUNCTIONS.join(", ")),
             };
             self.refuse(id, format!("unknown function `{name}`; {hint}"));
         }
@@ -222,8 +222,9 @@ impl<'a> Checker<'a> {
         {
             match &key.expr {
                 Expr::Literal(LiteralValue::String(field)) => self.field(key.id, field.inner()),
-                _ => self
-                    .refuse(key.id, "a field of `event` is named by a text in quotes".to_owned()),
+                _ => {
+                    self.refuse(key.id, "`event` must be indexed with a string literal".to_owned())
+                }
             }
         }
         if name == "matches" {
@@ -234,7 +235,8 @@ impl<'a> Checker<'a> {
         }
     }
 
-    /// A regular expression is written out, so that it is compiled once, and here.
+    /// Compiles the pattern of a `matches` call. The pattern must be a literal so that it can be
+    /// compiled once, with the policy.
     fn pattern(&mut self, id: u64, call: &CallExpr) {
         let Some(Expr::Literal(LiteralValue::String(pattern))) =
             call.args.last().map(|argument| &argument.expr)

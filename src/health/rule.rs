@@ -10,22 +10,21 @@ pub(super) struct Rule {
     pub(super) name: String,
     pub(super) program: Program,
     pub(super) result: HealthStatus,
-    /// On trial: it decides nothing.
+    /// Whether this is a shadow rule, which never affects the result.
     pub(super) shadow: bool,
-    /// The most that it may take on one event, in nanoseconds.
+    /// Worst-case cost of the rule for one event, in nanoseconds.
     pub(super) cost_ns: u64,
 }
 
-/// The rules of a policy, and what it takes to evaluate them.
+/// A policy's compiled rules and the data needed to evaluate them.
 pub(super) struct Rules {
-    /// In the order of the file.
+    /// The rules, in file order.
     pub(super) all: Vec<Rule>,
-    /// None of the rules could be compiled.
+    /// Whether the policy failed to compile.
     pub(super) unusable: bool,
-    /// The revision of the policy.
     pub(super) revision: u64,
-    pub(super) looks: Vec<HistoryQuery>,
-    /// What the policy says of XIDs, in the place of the catalogue.
+    pub(super) queries: Vec<HistoryQuery>,
+    /// Per-XID actions that override NVIDIA's catalog.
     pub(super) xid_actions: XidActions,
     pub(super) environment: Arc<Env>,
     pub(super) patterns: Arc<Patterns>,

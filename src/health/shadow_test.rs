@@ -1,4 +1,4 @@
-//! Rules on trial, and rules that fail: they decide nothing, and are told of.
+//! Tests that shadow rules and failing rules are reported without deciding the verdict.
 
 use navarch_fleet::FleetState;
 use navarch_proto::{
@@ -21,9 +21,8 @@ fn judge(rules: &str) -> Verdict {
     policy.judge(&report).expect("within bounds")
 }
 
-/// Without it a rule on trial could take machines out, hide the rules behind it, or leave no trace.
 #[test]
-fn a_rule_on_trial_is_told_of_and_otherwise_not_there() {
+fn shadow_rule_is_reported_but_does_not_affect_verdict() {
     let trial = "  - {name: trial, condition: 'true', result: unhealthy, shadow: true}\n";
     let real = "  - {name: real, condition: 'true', result: degraded}\n";
     let with = judge(&format!("{trial}{real}"));
@@ -33,14 +32,14 @@ fn a_rule_on_trial_is_told_of_and_otherwise_not_there() {
     assert_eq!((shadowed.rule.as_str(), shadowed.result), ("trial", HealthStatus::Unhealthy));
     assert_eq!((shadowed.event.as_str(), shadowed.events), ("GPU 2, pcie: replay", 2));
     assert_eq!(Verdict { shadowed: Vec::new(), ..with }, without);
-    // Behind a rule that matched it would not have been asked.
+    // A shadow rule after a matching rule is not evaluated.
     assert_eq!(judge(&format!("{real}{trial}")).shadowed, []);
-    // Alone, it leaves the policy as good as empty.
+    // A policy with only a shadow rule behaves like an empty policy.
     assert_eq!(judge(trial).overall, HealthStatus::Healthy);
     let quiet = trial.replace("'true'", "'false'");
     let failing = "  - {name: failing, condition: 'event.metrics.absent > 1', result: degraded}\n";
     let degraded = judge(&format!("{quiet}{failing}"));
-    assert_eq!(degraded.overall, HealthStatus::Degraded, "no real rule could be evaluated");
+    assert_eq!(degraded.overall, HealthStatus::Degraded, "no active rule could be evaluated");
     let failing_trial = failing.replace("result: degraded", "result: degraded, shadow: true");
     let healthy = judge(&failing_trial);
     assert_eq!((healthy.overall, healthy.failures.len()), (HealthStatus::Healthy, 1));
@@ -49,9 +48,8 @@ fn a_rule_on_trial_is_told_of_and_otherwise_not_there() {
     assert!(Policy::compile(&text, 1).is_err_and(|error| error.to_string().contains("shadow")));
 }
 
-/// Without it what decided nothing would be told under another name, or not enter the log at all.
 #[test]
-fn the_proposal_says_what_is_to_be_journalled() {
+fn proposal_includes_failed_and_shadowed_rules() {
     let mut fleet = FleetState::default();
     let register = navarch_proto::fleet::Envelope {
         format: navarch_fleet::ENVELOPE_FORMAT,
@@ -76,10 +74,10 @@ fn the_proposal_says_what_is_to_be_journalled() {
     );
     let node = fleet.node("n").expect("registered");
     let proposal = verdict.proposal(&fleet, node, "id".to_owned());
-    let told: Vec<_> =
+    let reported: Vec<_> =
         proposal.remarks.iter().map(|one| (one.kind(), &*one.rule, &*one.text)).collect();
     assert_eq!(
-        told,
+        reported,
         [
             (RuleRemarkKind::Failed, "failing", "could not be evaluated: No such key: absent"),
             (

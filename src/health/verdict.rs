@@ -1,45 +1,48 @@
 use std::sync::Arc;
 
-use navarch_fleet::{FleetState, Node, RememberedEvent, RuleRemarkKey};
+use navarch_fleet::{FleetState, Node, RememberedEvent, RuleNoticeKey};
 use navarch_proto::{
     api::{DecidingEvent, HealthCheckResult, HealthStatus},
     fleet::{HealthFinding, RecordVerdict, ReportedEvent, RuleRemark, RuleRemarkKind},
 };
 
-/// What a health report means.
+/// The result of evaluating a health report.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verdict {
-    /// Worst of `checks` and `events`; unknown for a report that says nothing.
+    /// The worse of `checks` and `events`. Unknown for an empty report.
     pub overall: HealthStatus,
-    /// Worst of the check results; unknown if there are none.
+    /// The worst status among the check results. Unknown if there are none.
     pub checks: HealthStatus,
-    /// Worst of the policy over the events; unknown if there are none.
+    /// The worst status that the policy assigned to any event. Unknown if there are no events.
     pub events: HealthStatus,
-    /// The rule or the check that decided; empty if nothing is wrong.
+    /// Name of the rule or check that determined the status. Empty if nothing is wrong.
     pub rule: String,
-    /// Why, in one line of at most 512 bytes; empty if nothing is wrong.
+    /// The reason for the status, as one line of at most 512 bytes. Empty if nothing is wrong.
     pub reason: String,
-    /// The event that a rule decided on; none: a check decided, or nothing is wrong.
+    /// The event that determined the status. `None` if a check determined it or nothing is wrong.
     pub event: Option<DecidingEvent>,
-    /// The other rules and checks by which the report is unhealthy, each once and at most
+    /// Other rules and checks that found the node unhealthy, without duplicates and limited to
     /// [`MAX_FINDINGS`](navarch_fleet::limits::MAX_FINDINGS).
     pub also: Vec<HealthFinding>,
-    /// The result named `cel_policy` that the events come to; none without events.
+    /// The check result named `cel_policy`, which summarizes the events. `None` if there are no
+    /// events.
     pub policy_result: Option<HealthCheckResult>,
-    /// Rules that could not be evaluated, each once.
+    /// Rules that failed to evaluate, one entry per rule.
     pub failures: Vec<RuleFailure>,
-    /// Rules on trial that matched, each once.
+    /// Shadow rules that matched, one entry per rule.
     pub shadowed: Vec<ShadowedRule>,
-    /// The report's events that the node's history does not have yet.
+    /// The report's events that are not yet in the node's history.
     pub reported: Vec<RememberedEvent>,
-    /// The revision of the policy that judged.
+    /// Revision of the policy that produced this verdict.
     pub policy_revision: u64,
-    /// The revision of the node's history that rules looked at; none: none of them did.
+    /// Revision of the node's history that the rules queried. `None` if the verdict does not depend
+    /// on the history.
     pub history_revision: Option<u64>,
 }
 
 impl Verdict {
-    /// The proposal that enters the verdict on a report of `node`; `request_id` as the report came.
+    /// Builds the proposal that records this verdict for `node`. `request_id` is the health
+    /// report's request ID.
     pub fn proposal(
         mut self,
         fleet: &FleetState,
@@ -48,7 +51,7 @@ impl Verdict {
     ) -> RecordVerdict {
         let remarks = self.remarks(fleet, node);
         if fleet.level() == 0 {
-            // Replicas of the first release would not keep it.
+            // Replicas of 0.1.0 do not store these fields, so they are cleared at feature level 0.
             let others = self.also.iter_mut().filter_map(|finding| finding.event.as_mut());
             self.event.iter_mut().chain(others).for_each(|event| {
                 event.action.clear();
@@ -73,7 +76,7 @@ impl Verdict {
         }
     }
 
-    /// What is to be said of rules that decided nothing, unless the journal has it already.
+    /// Returns notices about failed and shadow rules, except those already in the event log.
     fn remarks(&self, fleet: &FleetState, node: &Node) -> Vec<RuleRemark> {
         let failed = self.failures.iter().map(|failure| {
             let text = format!("could not be evaluated: {}", failure.error);
@@ -85,17 +88,17 @@ impl Verdict {
                 format!("rule {} on trial would say {result}: {}", shadowed.rule, shadowed.event);
             (RuleRemarkKind::Shadowed, shadowed.rule.as_str(), text)
         });
-        let is_news = |kind: RuleRemarkKind, rule: &str| {
+        let is_new = |kind: RuleRemarkKind, rule: &str| {
             let node_id = match kind {
                 RuleRemarkKind::Failed | RuleRemarkKind::Unspecified => Arc::default(),
                 RuleRemarkKind::Shadowed => Arc::from(node.id.as_str()),
             };
-            let key = RuleRemarkKey { kind, rule: Arc::from(rule), node_id };
+            let key = RuleNoticeKey { kind, rule: Arc::from(rule), node_id };
             !fleet.has_rule_remark(&key, fleet.log_time())
         };
         failed
             .chain(shadowed)
-            .filter(|(kind, rule, _)| is_news(*kind, rule))
+            .filter(|(kind, rule, _)| is_new(*kind, rule))
             .map(|(kind, rule, text)| RuleRemark { kind: kind.into(), rule: rule.to_owned(), text })
             .collect()
     }
@@ -110,20 +113,20 @@ fn to_message(event: &RememberedEvent) -> ReportedEvent {
     }
 }
 
-/// A rule on trial that matched some events of a report.
+/// A shadow rule that matched one or more events of a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShadowedRule {
     /// The rule's name.
     pub rule: String,
-    /// What it would have said.
+    /// The status that the rule would have assigned.
     pub result: HealthStatus,
-    /// Of what, in one line of at most 512 bytes: the first of them.
+    /// Description of the first matching event, as one line of at most 512 bytes.
     pub event: String,
-    /// Of how many events of the report.
+    /// Number of events in the report that matched.
     pub events: usize,
 }
 
-/// How people call a status.
+/// Returns the lowercase display name of a health status.
 pub fn status_word(status: HealthStatus) -> &'static str {
     match status {
         HealthStatus::Unknown => "unknown",
@@ -133,21 +136,21 @@ pub fn status_word(status: HealthStatus) -> &'static str {
     }
 }
 
-/// A rule that could not be evaluated for some events of a report.
+/// A rule that failed to evaluate for one or more events of a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RuleFailure {
     /// The rule's name.
     pub rule: String,
-    /// What the first of them met, in one line of at most 512 bytes.
+    /// The first evaluation error, as one line of at most 512 bytes.
     pub error: String,
-    /// For how many events of the report.
+    /// Number of events in the report for which the rule failed.
     pub events: usize,
 }
 
-/// Bytes of a reason or an error: they enter the log.
+/// Maximum length of a reason or error, in bytes. Both are written to the Raft log.
 const MAX_LINE: usize = 512;
 
-/// A text on one line of bounded length.
+/// Replaces control characters with spaces and truncates the text to `MAX_LINE` bytes.
 pub(super) fn one_line(text: &str) -> String {
     let clean = |letter: char| if letter.is_control() { ' ' } else { letter };
     let mut line = String::with_capacity(text.len().min(MAX_LINE));
@@ -161,7 +164,8 @@ pub(super) fn one_line(text: &str) -> String {
     line
 }
 
-/// How bad a status is; the enum's numbers are the contract's, and happen to rise with it.
+/// Ranks a status by severity. The protobuf enum values have the same order, but only by
+/// coincidence.
 pub(super) fn severity(status: HealthStatus) -> u8 {
     match status {
         HealthStatus::Unknown => 0,
@@ -171,7 +175,7 @@ pub(super) fn severity(status: HealthStatus) -> u8 {
     }
 }
 
-/// The worse of two.
+/// Returns the more severe of two statuses.
 pub(super) fn worse(left: HealthStatus, right: HealthStatus) -> HealthStatus {
     match severity(left) >= severity(right) {
         true => left,

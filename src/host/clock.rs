@@ -15,13 +15,14 @@ pub struct Elapsed;
 
 impl fmt::Display for Elapsed {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("the time allowed has passed")
+        formatter.write_str("timed out")
     }
 }
 
 impl std::error::Error for Elapsed {}
 
-/// The one source of time, cheap to clone and handed to whatever reads time or waits.
+/// The only source of time. It is cheap to clone and is passed to all code that reads time or
+/// sleeps.
 #[derive(Clone)]
 pub struct Clock(Source);
 
@@ -35,21 +36,21 @@ enum Source {
 type Wall = dyn Fn() -> u64 + Send + Sync;
 
 impl Clock {
-    /// The operating system's time; waits on the calling tokio runtime.
+    /// Returns the operating system's clock, which sleeps on the calling tokio runtime.
     #[allow(clippy::disallowed_methods, reason = "this is the clock that all others go through")]
     pub fn system() -> Self {
         Self(Source::System { origin: tokio::time::Instant::now(), wall: None })
     }
 
-    /// Waits on the calling tokio runtime as [`Clock::system`] does, and has `wall` tell the wall clock: for a
-    /// simulation, whose machines disagree about it.
+    /// Like [`Clock::system`], but reads wall-clock time from `wall`. Simulations use this for
+    /// clock skew.
     #[allow(clippy::disallowed_methods, reason = "this is the clock that all others go through")]
     pub fn with_wall(wall: impl Fn() -> u64 + Send + Sync + 'static) -> Self {
         let origin = tokio::time::Instant::now();
         Self(Source::System { origin, wall: Some(Arc::new(wall)) })
     }
 
-    /// Time that stands still until [`FakeClock::advance`] moves it.
+    /// Returns a clock that moves only when [`FakeClock::advance`] is called.
     pub fn fake(fake: Arc<FakeClock>) -> Self {
         Self(Source::Fake(fake))
     }
@@ -63,7 +64,7 @@ impl Clock {
         }
     }
 
-    /// Wall-clock time now, in milliseconds since the Unix epoch; 0 for a clock set before it.
+    /// Returns the wall-clock time in Unix milliseconds, or 0 if the clock is set before the epoch.
     #[allow(clippy::disallowed_methods, reason = "this is the clock that all others go through")]
     pub fn wall_ms(&self) -> u64 {
         match &self.0 {
@@ -81,7 +82,7 @@ impl Clock {
         self.sleep_until(self.now() + duration).await;
     }
 
-    /// Waits until `deadline`; returns at once if it has passed.
+    /// Waits until `deadline`, returning immediately if it has passed.
     #[allow(clippy::disallowed_methods, reason = "this is the clock that all others go through")]
     pub fn sleep_until(&self, deadline: Instant) -> BoxFuture<'static, ()> {
         match &self.0 {
@@ -102,7 +103,8 @@ impl Clock {
         self.timeout_at(self.now() + limit, future).await
     }
 
-    /// Runs `future` until `deadline` at most; a future that is ready wins over a deadline that has passed.
+    /// Runs `future` until `deadline` at most; a future that is ready wins over a deadline that has
+    /// passed.
     pub async fn timeout_at<F: Future>(
         &self,
         deadline: Instant,

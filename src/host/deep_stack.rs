@@ -1,12 +1,11 @@
 use std::{io, thread};
 
-/// Runs `body` on a thread of its own with `stack_bytes` of stack and waits for it, blocking the
-/// caller: for parsers that recurse as deep as their input is nested. A panic in `body` becomes an
-/// error.
+/// Runs `body` on a new thread with `stack_bytes` of stack, and blocks until it finishes. Use this
+/// for parsers that recurse as deeply as their input is nested.
 ///
 /// # Errors
 ///
-/// If the thread cannot be started, or panicked.
+/// Fails if the thread cannot be started or `body` panics.
 pub fn with_deep_stack<T: Send>(
     name: &str,
     stack_bytes: usize,
@@ -32,16 +31,14 @@ mod tests {
         }
     }
 
-    /// Without it deeply nested input would end the process instead of being refused.
     #[test]
-    fn the_stack_is_as_deep_as_asked() {
+    fn deep_recursion_succeeds_with_a_large_stack() {
         let levels = with_deep_stack("deep", 64 << 20, || depth(50_000)).expect("runs");
         assert_eq!(levels, 50_000);
     }
 
-    /// Without it a parser's bug would take the caller with it.
     #[test]
-    fn a_panic_is_an_error() {
+    fn panic_in_body_is_returned_as_an_error() {
         let result = with_deep_stack("panics", 1 << 20, || assert!(std::hint::black_box(false)));
         assert!(result.is_err());
     }

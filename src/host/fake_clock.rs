@@ -8,10 +8,11 @@ use tokio::sync::oneshot;
 
 use crate::instant::Instant;
 
-/// How often `advance` lets other tasks run before it moves on: enough for a chain of that many wake-ups.
+/// The number of yields per step of `advance`, which bounds the chain of wakeups that can complete.
 const YIELDS_PER_STEP: usize = 64;
 
-/// Time that a test moves. Sleepers wake in the order of their deadlines, each at exactly its deadline.
+/// A clock that tests advance manually. Sleeping tasks wake in deadline order, each exactly at its
+/// deadline.
 #[derive(Debug)]
 pub struct FakeClock {
     yields_per_step: usize,
@@ -28,12 +29,13 @@ struct State {
 }
 
 impl FakeClock {
-    /// A clock that stands at `wall_ms` milliseconds since the Unix epoch.
+    /// Creates a clock set to `wall_ms` milliseconds since the Unix epoch.
     pub fn new(wall_ms: u64) -> Arc<Self> {
         Self::settling(wall_ms, YIELDS_PER_STEP)
     }
 
-    /// The same for a long time in which little happens: at each step it lets other tasks run only so often.
+    /// Like `new`, but with a custom number of yields per step. Fewer yields speed up long, mostly
+    /// idle tests.
     pub fn settling(wall_ms: u64, yields_per_step: usize) -> Arc<Self> {
         let state = State {
             now: Duration::ZERO,
@@ -44,8 +46,8 @@ impl FakeClock {
         Arc::new(Self { yields_per_step, state: Mutex::new(state) })
     }
 
-    /// Moves time by `duration`, stopping at each sleeper's deadline on the way so that what it does next
-    /// happens at that time. Run it on a current-thread runtime for a deterministic order.
+    /// Advances time by `duration`, stopping at each sleeping task's deadline so that the task runs
+    /// at that time. Use a current-thread runtime for a deterministic order.
     pub async fn advance(&self, duration: Duration) {
         let end = self.lock().now + duration;
         loop {
@@ -55,20 +57,20 @@ impl FakeClock {
                 break;
             }
             for sleeper in woken {
-                // One that has gone away meanwhile is no failure.
+                // The send fails harmlessly if the sleeping task was dropped.
                 let _ = sleeper.send(());
             }
         }
         self.settle().await;
     }
 
-    /// Moves time by `duration` and wakes nobody. The next [`Self::advance`] wakes the sleepers that are late, so a periodic loop
-    /// runs once for the whole span.
+    /// Advances time by `duration` without waking any task. The next [`Self::advance`] wakes the
+    /// overdue tasks, so a periodic loop runs once for the whole span.
     pub fn skip(&self, duration: Duration) {
         self.lock().now += duration;
     }
 
-    /// Makes the wall clock leap without moving monotonic time, as an operator's `date` does.
+    /// Sets the wall clock without changing monotonic time, as `date` does.
     pub fn set_wall_ms(&self, wall_ms: u64) {
         let mut state = self.lock();
         state.wall_origin_ms = wall_ms.saturating_sub(millis(state.now));
@@ -111,10 +113,10 @@ impl FakeClock {
 }
 
 impl State {
-    /// Moves to the next deadline that is not after `end`, and takes all that sleep until then, in the order
-    /// of their arrival; none: it moved to `end`.
+    /// Advances to the next deadline up to `end`, and returns its sleepers in arrival order. If
+    /// there is none, advances to `end`.
     fn next_sleepers(&mut self, end: Duration) -> Vec<oneshot::Sender<()>> {
-        // Whoever gave up waiting would only make everybody settle once more.
+        // Canceled sleeps would only cause needless steps.
         self.sleepers.retain(|_, sleeper| !sleeper.is_closed());
         let next = self.sleepers.first_key_value().map(|(&(deadline, _), _)| deadline);
         let Some(deadline) = next.filter(|&deadline| deadline <= end) else {
@@ -136,7 +138,6 @@ mod tests {
     use super::*;
     use crate::Clock;
 
-    /// Without it a sleeper could see a time past its deadline, and a deadline test would prove nothing.
     #[tokio::test(flavor = "current_thread")]
     async fn sleepers_wake_in_order_and_at_their_deadlines() {
         let fake = FakeClock::new(1_000);
@@ -154,9 +155,8 @@ mod tests {
         assert_eq!(clock.wall_ms(), 11_000);
     }
 
-    /// Without it a loop with a period would fire once in an advance over many periods.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_periodic_loop_fires_every_period() {
+    async fn periodic_loop_fires_once_per_period_during_a_long_advance() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let count = Arc::new(Mutex::new(0));

@@ -4,12 +4,12 @@ use futures::FutureExt as _;
 
 use crate::Clock;
 
-/// Why a call of somebody else's code has no answer.
+/// The reason that a call into plugin code returned no result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PluginCallError {
-    /// What the panic said.
+    /// The call panicked with this message.
     Panicked(String),
-    /// How long was waited.
+    /// The call timed out after this duration.
     Hung(Duration),
 }
 
@@ -24,11 +24,11 @@ impl fmt::Display for PluginCallError {
     }
 }
 
-/// Calls code that is not ours, of which nothing is taken for granted: it may panic, or take longer than `limit`.
+/// Runs a call into plugin code, catching panics and enforcing the timeout `limit`.
 ///
 /// # Errors
 ///
-/// [`PluginCallError`] when it does.
+/// Returns [`PluginCallError`] if the call panics or times out.
 pub async fn guarded<F: Future>(
     clock: &Clock,
     limit: Duration,
@@ -41,7 +41,7 @@ pub async fn guarded<F: Future>(
     }
 }
 
-/// What a panic that was caught said.
+/// Returns the message of a caught panic.
 pub fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")

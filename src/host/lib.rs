@@ -1,19 +1,19 @@
-//! What the rest of Navarch takes from its host instead of reaching for it: time, chance, tasks and a network.
+//! Injectable abstractions of the host: time, randomness, tasks and networking.
 //!
-//! | type | for |
+//! | item | purpose |
 //! |---|---|
-//! | [`Clock`] | reading time and waiting; [`FakeClock`] moves it by hand |
-//! | [`SharedRng`] | what is drawn at random; a seed makes it repeat itself |
+//! | [`Clock`] | reading time and sleeping; [`FakeClock`] is advanced manually |
+//! | [`SharedRng`] | randomness, reproducible with a seed |
 //! | [`Spawner`] | starting tasks, threads and runtimes |
 //! | [`Network`] | listening and connecting |
-//! | [`Environment`] | reading variables of the environment, which may be secrets |
-//! | [`guarded`] | calls of somebody else's code, which may panic or hang |
-//! | [`run_program`] | programs that may hang or say too much |
-//! | [`planted`] | bugs that test builds have on purpose |
+//! | [`Environment`] | reading environment variables, which may be secrets |
+//! | [`guarded`] | calling plugin code, which may panic or hang |
+//! | [`run_program`] | running subprocesses with time and output limits |
+//! | [`planted`] | deliberate bugs in test builds |
 //! | [`with_deep_stack`] | a call that needs more stack than a worker has |
 //!
-//! Nothing outside this crate reads a clock or starts a thread: clippy's `disallowed-methods` sees to it.
-//! That is what lets a test live through a day in a second, and a simulation run a whole group on one
+//! No code outside this crate reads a clock or starts a thread, which clippy's `disallowed-methods`
+//! enforces. This lets a test cover a day in a second, and a simulation run a whole group on one
 //! deterministic thread.
 
 mod clock;
@@ -41,5 +41,5 @@ pub use shared_rng::SharedRng;
 pub use spawner::{Spawner, SystemSpawner, TaskHandle};
 pub use unvectored::Unvectored;
 
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "re-exports of deprecated aliases")]
 pub use self::{guard::Mishap, instant::Moment, network::Port, shared_rng::Chance};

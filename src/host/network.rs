@@ -13,13 +13,12 @@ use tokio::{
     net::{TcpListener, TcpSocket, TcpStream, lookup_host},
 };
 
-/// Connections that the operating system holds until they are accepted: those of a fleet that comes back at
-/// once after a failover.
+/// The listen backlog. It is large enough for a whole fleet reconnecting after a failover.
 const BACKLOG: u32 = 4_096;
 
-/// How others are reached, so that a simulation can put a network of its own under a replica.
+/// Abstracts listening and connecting, so that a simulation can substitute its network.
 pub trait Network: fmt::Debug + Send + Sync + 'static {
-    /// Opens a port. Port 0: the network chooses one.
+    /// Listens on `address`. With port 0, the network chooses the port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<ServerSocket>>;
 
     /// Connects to `host` (a name or an address without brackets) at `port`.
@@ -27,11 +26,11 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
 }
 
 impl dyn Network {
-    /// Opens a port at the first address that `name`, `HOST:PORT`, stands for and that can be had.
+    /// Resolves `name` (`HOST:PORT`) and listens on the first address that can be bound.
     ///
     /// # Errors
     ///
-    /// A name that stands for nothing, or why the last address cannot be had.
+    /// Fails if the name does not resolve, or returns the last address's bind error.
     pub async fn listen_at(&self, name: &str) -> io::Result<ServerSocket> {
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
         for address in lookup_host(name).await? {
@@ -44,34 +43,34 @@ impl dyn Network {
     }
 }
 
-/// A stream of bytes that is none of the operating system's.
+/// A byte stream of a custom network, such as a simulated one.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
-/// An open port that is none of the operating system's.
+/// A listening socket of a custom network, such as a simulated one.
 pub trait Acceptor: Send + Sync {
-    /// The next connection, and who opened it.
+    /// Accepts the next connection and returns it with the peer's address.
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>>;
 
-    /// Where it listens.
+    /// Returns the local address.
     fn address(&self) -> io::Result<SocketAddr>;
 }
 
-/// An open port.
+/// A listening socket.
 pub enum ServerSocket {
-    /// A socket.
+    /// A TCP listener.
     Tcp(TcpListener),
-    /// Another network's.
+    /// A listener of a custom network.
     Other(Box<dyn Acceptor>),
 }
 
 impl ServerSocket {
-    /// The next connection, and who opened it.
+    /// Accepts the next connection and returns it with the peer's address.
     ///
     /// # Errors
     ///
-    /// As the network's.
+    /// Returns the network's I/O error.
     pub async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
         match self {
             Self::Tcp(socket) => {
@@ -82,11 +81,11 @@ impl ServerSocket {
         }
     }
 
-    /// Where it listens, with the real port.
+    /// Returns the local address, with the port that was actually bound.
     ///
     /// # Errors
     ///
-    /// As the network's.
+    /// Returns the network's I/O error.
     pub fn address(&self) -> io::Result<SocketAddr> {
         match self {
             Self::Tcp(socket) => socket.local_addr(),
@@ -103,25 +102,25 @@ impl fmt::Debug for ServerSocket {
 
 /// A connection.
 pub enum Stream {
-    /// A socket's.
+    /// A TCP connection.
     Tcp(TcpStream),
-    /// Another network's.
+    /// A connection of a custom network.
     Other(Box<dyn ByteStream>),
 }
 
 impl Stream {
     fn tcp(stream: TcpStream) -> Self {
-        // Messages are written whole, so waiting for more to send with them only delays them: by 40 ms, where the
-        // other side delays its acknowledgement. Where the option is missing they are merely later.
+        // Messages are written whole, so Nagle's algorithm only delays them, by 40 ms with delayed
+        // ACKs. A failure to disable it only adds latency.
         let _ = stream.set_nodelay(true);
         Self::Tcp(stream)
     }
 
-    /// Has its readiness told to the runtime that will use it.
+    /// Detaches the connection from its runtime so that it can move to another.
     ///
     /// # Errors
     ///
-    /// If the operating system does not let go of it.
+    /// Fails if the socket cannot be deregistered.
     pub fn detach(self) -> io::Result<Detached> {
         match self {
             Self::Tcp(stream) => stream.into_std().map(Detached::Tcp),
@@ -137,20 +136,20 @@ impl Stream {
     }
 }
 
-/// A connection on its way from one runtime to another.
+/// A connection that is being moved between runtimes.
 pub enum Detached {
-    /// A socket's.
+    /// A TCP connection.
     Tcp(std::net::TcpStream),
-    /// Another network's.
+    /// A connection of a custom network.
     Other(Box<dyn ByteStream>),
 }
 
 impl Detached {
-    /// On the runtime that calls this.
+    /// Attaches the connection to the calling runtime.
     ///
     /// # Errors
     ///
-    /// If the runtime cannot take it.
+    /// Fails if the runtime cannot register the socket.
     pub fn attach(self) -> io::Result<Stream> {
         match self {
             Self::Tcp(stream) => TcpStream::from_std(stream).map(Stream::Tcp),
@@ -207,7 +206,7 @@ impl AsyncWrite for Stream {
 pub struct SystemNetwork;
 
 impl SystemNetwork {
-    /// As whatever wants any network takes it.
+    /// Returns the system network as a shared trait object.
     pub fn shared() -> Arc<dyn Network> {
         Arc::new(Self)
     }
@@ -226,7 +225,7 @@ impl Network for SystemNetwork {
 
 fn open(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
-    // A port that was just closed may be opened again at once, as after a restart.
+    // `SO_REUSEADDR` lets a restarted process bind its port immediately.
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
@@ -242,9 +241,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a connection that moved to another runtime might never be told that it can be read.
     #[tokio::test]
-    async fn a_connection_goes_on_after_it_moved() {
+    async fn connection_is_readable_after_detach_and_attach() {
         let port = SystemNetwork.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let at = port.address().unwrap();
         let dialled = SystemNetwork.connect("127.0.0.1", at.port());
@@ -252,8 +250,8 @@ mod tests {
         let (mut near, mut far) =
             (accepted.unwrap().0.detach().unwrap().attach().unwrap(), dialled.unwrap());
         far.write_all(b"over").await.unwrap();
-        let mut heard = [0; 4];
-        near.read_exact(&mut heard).await.unwrap();
-        assert_eq!(&heard, b"over");
+        let mut received = [0; 4];
+        near.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"over");
     }
 }

@@ -1,32 +1,31 @@
-//! Bugs that are planted on purpose, to see whether the suite that looks for bugs finds them. They exist in builds
-//! with the feature `planted-bugs` alone; in all others [`is`] is false when the program is compiled, and nothing of
-//! them is left.
+//! Deliberate bugs that verify that the fault-injection suite detects them. They exist only with
+//! the feature `planted-bugs`. In other builds [`is`] is constant false, so they are compiled out.
 
-/// The environment variable that names the one bug which a process with planted bugs has.
+/// The environment variable that selects the planted bug of a process.
 pub const VARIABLE: &str = "NAVARCH_PLANTED_BUG";
 
-/// Whether a process of this build can have one.
+/// Whether this build supports planted bugs.
 pub const POSSIBLE: bool = cfg!(feature = "planted-bugs");
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// The log acknowledges entries that it only syncs with the next ones.
+    /// The log acknowledges entries before syncing them.
     SkipSync,
-    /// What a controller proposes is not fenced: one of an older session still acts.
+    /// Controller proposals are not fenced, so a controller of an older session still acts.
     DropFence,
-    /// A pool counts the machines whose nodes have registered, and none that are ordered or boot.
+    /// A pool counts only registered nodes, ignoring provisioning and booting instances.
     CountOnlyRegistered,
     /// A call that is sent again under its request id takes effect again.
     ForgetRequestTable,
-    /// A machine is bought before the decision to buy it is in the log.
+    /// A machine is launched before its launch request is in the log.
     BuyBeforeIntent,
-    /// Whether a node is silent is judged by the node's own clock.
+    /// Heartbeat timeouts use the node's clock instead of the leader's.
     NodeClockExpiry,
 }
 
 impl Bug {
-    /// All there are.
+    /// All planted bugs.
     pub const ALL: [Self; 6] = [
         Self::SkipSync,
         Self::DropFence,
@@ -36,7 +35,7 @@ impl Bug {
         Self::NodeClockExpiry,
     ];
 
-    /// As [`VARIABLE`] names it.
+    /// Returns the bug's name as used in [`VARIABLE`].
     pub const fn name(self) -> &'static str {
         match self {
             Self::SkipSync => "skip-sync",
@@ -67,9 +66,8 @@ pub fn is(bug: Bug) -> bool {
 mod tests {
     use super::*;
 
-    /// Without it a default build could have a bug that somebody planted.
     #[test]
-    fn default_builds_have_none() {
+    fn default_build_has_no_planted_bugs() {
         const NONE: bool = is(Bug::SkipSync);
         const { assert!(!NONE) };
         assert!(Bug::ALL.iter().all(|bug| !is(*bug)));

@@ -8,53 +8,53 @@ use tokio::{
 
 use crate::clock::{Clock, Elapsed};
 
-/// How a program ended, and the beginning of what it wrote.
+/// A subprocess's exit status and truncated output.
 #[derive(Debug)]
 pub struct ProgramEnd {
-    /// Its exit code, or the signal that ended it.
+    /// The exit code or terminating signal.
     pub status: ExitStatus,
-    /// The first bytes of its output.
+    /// The first bytes of standard output.
     pub output: Vec<u8>,
-    /// The first bytes of its error output.
+    /// The first bytes of standard error.
     pub errors: Vec<u8>,
 }
 
-/// Runs a program, whose outputs must be piped, to its end, or kills it at the limit or when this is dropped, with
-/// whatever it started in turn unless that left its process group. At most `most_kept` bytes of each output are kept; the
-/// rest is read and dropped so that the program goes on.
+/// Runs a subprocess to completion. Its outputs must be piped. Its whole process group is killed at
+/// the time limit, or when this future is dropped. At most `max_output` bytes of each output are
+/// kept, and the rest is discarded so that the process does not block.
 ///
 /// # Errors
 ///
-/// If it cannot be started or followed.
+/// Fails if the process cannot be started or waited for.
 pub async fn run_program(
     clock: &Clock,
     command: Command,
     limit: Duration,
-    most_kept: usize,
+    max_output: usize,
 ) -> io::Result<Result<ProgramEnd, Elapsed>> {
-    run_program_on(clock, command, &[], (limit, most_kept)).await
+    run_program_on(clock, command, &[], (limit, max_output)).await
 }
 
-/// The same for a program that reads `input`, for which its standard input must be piped.
+/// Like `run_program`, but also writes `input` to standard input, which must be piped.
 ///
 /// # Errors
 ///
-/// As [`run_program`].
+/// See [`run_program`].
 pub async fn run_program_on(
     clock: &Clock,
     mut command: Command,
     input: &[u8],
-    (limit, most_kept): (Duration, usize),
+    (limit, max_output): (Duration, usize),
 ) -> io::Result<Result<ProgramEnd, Elapsed>> {
     let child = command.process_group(0).kill_on_drop(true).spawn()?;
     let _group = Group::of(&child);
     clock
-        .timeout(limit, follow(child, input, most_kept))
+        .timeout(limit, follow(child, input, max_output))
         .await
         .map_or_else(|elapsed| Ok(Err(elapsed)), |ended| ended.map(Ok))
 }
 
-/// The processes of a program; those that are left end with this.
+/// Kills a subprocess's process group on drop.
 struct Group(Option<Pid>);
 
 impl Group {
@@ -67,28 +67,28 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // Usually none is left.
+            // This usually fails because the group has already exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }
 }
 
-async fn follow(mut child: Child, input: &[u8], most_kept: usize) -> io::Result<ProgramEnd> {
+async fn follow(mut child: Child, input: &[u8], max_output: usize) -> io::Result<ProgramEnd> {
     let (output, errors) = (child.stdout.take(), child.stderr.take());
     let stdin = child.stdin.take();
     let feed = async move {
         if let Some(mut stdin) = stdin {
-            // A program that ends before it has read all says why by its status.
+            // If the process exits before reading its input, its exit status reports the problem.
             let _ = stdin.write_all(input).await;
         }
     };
     let (output, errors, (), status) =
-        tokio::join!(drain(output, most_kept), drain(errors, most_kept), feed, child.wait());
+        tokio::join!(drain(output, max_output), drain(errors, max_output), feed, child.wait());
     Ok(ProgramEnd { status: status?, output: output?, errors: errors? })
 }
 
-/// Reads all, keeps the first bytes.
-async fn drain(stream: Option<impl AsyncRead + Unpin>, most_kept: usize) -> io::Result<Vec<u8>> {
+/// Reads a stream to its end and returns at most `max_output` bytes.
+async fn drain(stream: Option<impl AsyncRead + Unpin>, max_output: usize) -> io::Result<Vec<u8>> {
     let mut kept = Vec::new();
     let Some(mut stream) = stream else { return Ok(kept) };
     let mut buffer = [0; 4_096];
@@ -97,7 +97,7 @@ async fn drain(stream: Option<impl AsyncRead + Unpin>, most_kept: usize) -> io::
         if count == 0 {
             return Ok(kept);
         }
-        let room = most_kept - kept.len();
+        let room = max_output - kept.len();
         kept.extend_from_slice(&buffer[..count.min(room)]);
     }
 }

@@ -5,7 +5,7 @@ use std::{
 
 use rand::{Rng, RngExt as _, SeedableRng as _, rngs::StdRng};
 
-/// The one source of chance of whatever must repeat itself in a simulation; cheap to clone.
+/// A random number generator that simulations can seed for reproducibility. It is cheap to clone.
 #[derive(Clone)]
 pub struct SharedRng(Source);
 
@@ -21,24 +21,24 @@ impl SharedRng {
         Self(Source::System)
     }
 
-    /// Draws that look random and are the same for the same seed, in the order in which they are made.
+    /// Returns a generator whose sequence is determined by `seed`.
     pub fn seeded(seed: u64) -> Self {
         Self(Source::Seeded(Arc::new(Mutex::new(StdRng::seed_from_u64(seed)))))
     }
 
-    /// `N` bytes.
+    /// Returns `N` random bytes.
     pub fn bytes<const N: usize>(&self) -> [u8; N] {
         let mut bytes = [0; N];
         self.draw(|source| source.fill_bytes(&mut bytes));
         bytes
     }
 
-    /// A number from 0 to below 1.
+    /// Returns a random number in `0.0..1.0`.
     pub fn share(&self) -> f64 {
         self.draw(|source| source.random::<f64>())
     }
 
-    /// A number from 0 to below `end`; 0 if there is none.
+    /// Returns a random number in `0..end`, or 0 if `end` is 0.
     pub fn below(&self, end: usize) -> usize {
         if end == 0 {
             return 0;
@@ -74,12 +74,11 @@ pub type Chance = SharedRng;
 mod tests {
     use super::*;
 
-    /// Without it a simulation would not repeat itself, or all of them would be one.
     #[test]
-    fn a_seed_repeats_its_draws() {
+    fn same_seed_produces_the_same_sequence() {
         let draws = |seed| {
-            let chance = SharedRng::seeded(seed);
-            (chance.bytes::<10>(), chance.below(1_000_000), chance.share())
+            let generator = SharedRng::seeded(seed);
+            (generator.bytes::<10>(), generator.below(1_000_000), generator.share())
         };
         assert_eq!(draws(7), draws(7));
         assert_ne!(draws(7), draws(8));

@@ -7,8 +7,8 @@ use tokio::{
     task::{AbortHandle, JoinHandle},
 };
 
-/// Starts tasks, threads and runtimes, so that a simulation can keep all of a replica on one deterministic
-/// host while the binary gives it a storage thread and runtimes of its own.
+/// Starts tasks, threads and runtimes. The binary gives a replica a storage thread and dedicated
+/// runtimes, while a simulation keeps everything on one deterministic thread.
 pub trait Spawner: Send + Sync + 'static {
     /// Starts `task` on this spawner's runtime.
     fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle;
@@ -16,26 +16,26 @@ pub trait Spawner: Send + Sync + 'static {
     /// Runs `body`, which may block, away from the runtime's workers.
     fn thread(&self, name: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()>;
 
-    /// Runs `work`, which may block between its waits, away from the runtime's workers. It may wait for channels, not
-    /// for timers or sockets.
+    /// Runs the future `work`, which may block, outside the runtime's workers. It may await
+    /// channels, but not timers or sockets.
     fn thread_of(&self, name: &str, work: BoxFuture<'static, ()>) -> io::Result<()> {
         self.thread(name, Box::new(|| futures::executor::block_on(work)))
     }
 
-    /// A spawner on a runtime of its own with one thread, which ends when the spawner is dropped; a simulation
-    /// answers its only one. On one thread, tasks that wake one another run in the order of their waking: what
-    /// is ready together is sent together, and no other thread has to be woken for it.
+    /// Returns a spawner on a new single-threaded runtime, which shuts down when the spawner is
+    /// dropped. A simulation returns its only runtime. On one thread, tasks run in wakeup order,
+    /// which batches sends and avoids cross-thread wakeups.
     fn runtime(&self, name: &str) -> io::Result<Arc<dyn Spawner>>;
 
-    /// Like [`Spawner::runtime`], with as many threads as the machine has processors: for tasks that compute for so long that
-    /// nobody else should wait for them, nor they for one another. A spawner that has no such runtime gives one thread.
+    /// Like [`Spawner::runtime`], but with one thread per CPU, for CPU-heavy tasks that should not
+    /// delay other tasks. The default implementation uses one thread.
     fn busy_runtime(&self, name: &str) -> io::Result<Arc<dyn Spawner>> {
         self.runtime(name)
     }
 }
 
 impl dyn Spawner {
-    /// Starts `task` on this spawner's runtime. Dropping the handle lets it run on.
+    /// Starts `task` on this spawner's runtime. Dropping the handle detaches the task.
     pub fn spawn(
         &self,
         name: &'static str,
@@ -46,11 +46,12 @@ impl dyn Spawner {
 }
 
 impl dyn Spawner {
-    /// Runs `body`, which may block, on a thread of its own: what it comes to, or an error if it panicked.
+    /// Runs blocking `body` on a new thread. The receiver yields its result, or an error if it
+    /// panicked.
     ///
     /// # Errors
     ///
-    /// If no thread can be had.
+    /// Fails if the thread cannot be started.
     pub fn on_thread<T: Send + 'static>(
         &self,
         name: &str,
@@ -58,7 +59,7 @@ impl dyn Spawner {
     ) -> io::Result<oneshot::Receiver<T>> {
         let (sender, made) = oneshot::channel();
         let body = move || {
-            // Whoever has gone away needs nothing.
+            // The send fails harmlessly if the receiver was dropped.
             let _ = sender.send(body());
         };
         self.thread(name, Box::new(body))?;
@@ -81,9 +82,9 @@ impl TaskHandle {
         self.0.abort_handle()
     }
 
-    /// Waits until the task has ended; a panic in it has been logged.
+    /// Waits for the task to finish. A panic is not propagated, because it was already logged.
     pub async fn join(self) {
-        // An aborted task ends with an error of its own, which is what the caller asked for.
+        // An aborted task returns a cancellation error, which the caller expects.
         let _ = self.0.await;
     }
 }
@@ -98,7 +99,7 @@ impl From<JoinHandle<()>> for TaskHandle {
 #[derive(Debug)]
 pub struct SystemSpawner {
     handle: runtime::Handle,
-    /// Dropped with the spawner, which ends the runtime that was made for it.
+    /// Dropping this sender shuts down the spawner's dedicated runtime.
     _alive: Option<oneshot::Sender<Infallible>>,
 }
 
@@ -135,12 +136,12 @@ impl Spawner for SystemSpawner {
 }
 
 impl SystemSpawner {
-    /// A spawner on `owned`, which ends with it.
+    /// Returns a spawner that owns the runtime `owned` and shuts it down on drop.
     fn owning(&self, name: &str, owned: Runtime) -> io::Result<Arc<dyn Spawner>> {
         let handle = owned.handle().clone();
         let (alive, ended) = oneshot::channel::<Infallible>();
         let body = move || {
-            // Ends with an error, once the sender is gone.
+            // The receiver returns an error once the sender is dropped.
             let _ = owned.block_on(ended);
             owned.shutdown_background();
         };
@@ -153,9 +154,8 @@ impl SystemSpawner {
 mod tests {
     use super::*;
 
-    /// Without it the tasks of a replica that was dropped would run on, or its thread would stay.
     #[tokio::test]
-    async fn a_runtime_runs_tasks_until_its_spawner_is_dropped() {
+    async fn runtime_runs_tasks_until_its_spawner_is_dropped() {
         let here = SystemSpawner::current();
         for own in [here.runtime("own").unwrap(), here.busy_runtime("own").unwrap()] {
             runs_tasks_until_dropped(own).await;
@@ -163,12 +163,12 @@ mod tests {
     }
 
     async fn runs_tasks_until_dropped(own: Arc<dyn Spawner>) {
-        let (told, heard) = oneshot::channel();
+        let (sender, received) = oneshot::channel();
         own.spawn("tells", async move {
             let name = thread::current().name().map(str::to_owned);
-            let _ = told.send(name);
+            let _ = sender.send(name);
         });
-        assert_eq!(heard.await, Ok(Some("own".to_owned())));
+        assert_eq!(received.await, Ok(Some("own".to_owned())));
         let (held, dropped) = oneshot::channel::<()>();
         own.spawn("waits", async move {
             std::future::pending::<()>().await;

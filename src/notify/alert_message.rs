@@ -4,35 +4,36 @@ use serde_json::Value;
 
 use super::{NotifyError, headers::fill_in};
 
-/// What one webhook call tells.
+/// The content of one alert notification.
 #[derive(Clone, Debug, Default)]
 pub struct AlertMessage {
     pub key: String,
     pub is_resolved: bool,
     pub subject: String,
     pub text: String,
-    /// RFC 3339.
+    /// The time at which the alert started, in RFC 3339 format.
     pub since: String,
     pub cluster: String,
 }
 
 impl AlertMessage {
-    /// What is sent.
+    /// Renders the template into the JSON request body.
     pub(super) fn fill(
         &self,
         template: &AlertTemplate,
         environment: &Environment,
     ) -> Result<Value, NotifyError> {
         let fill = |text: &str| {
-            // First the environment: what a message says must not name a variable.
+            // Environment variables are expanded first, so that alert text cannot reference a
+            // secret.
             let text = fill_in(text, environment)
                 .map_err(|why| NotifyError::Failed(format!("the template {why}")))?;
             let mut filled = String::new();
             let mut parts = text.split("{{");
             filled.push_str(parts.next().unwrap_or_default());
             for part in parts {
-                let (place, rest) = part.split_once("}}").unwrap_or((part, ""));
-                filled.push_str(&self.at(place.trim()));
+                let (placeholder, rest) = part.split_once("}}").unwrap_or((part, ""));
+                filled.push_str(&self.value_of(placeholder.trim()));
                 filled.push_str(rest);
             }
             Ok(filled)
@@ -40,19 +41,20 @@ impl AlertMessage {
         template.filled(&fill)
     }
 
-    fn at(&self, place: &str) -> String {
-        match place {
+    fn value_of(&self, placeholder: &str) -> String {
+        match placeholder {
             "key" => self.key.clone(),
             "subject" => self.subject.clone(),
             "text" => self.text.clone(),
-            // Slack, Mattermost and whoever reads HTML. Source: "Formatting text for app surfaces", documentation of Slack.
+            // This escaping suits Slack, Mattermost and HTML. Source: "Formatting text for app
+            // surfaces", Slack documentation.
             "text_escaped" => {
                 self.text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
             }
             "since" => self.since.clone(),
             "cluster" => self.cluster.clone(),
             "status" => if self.is_resolved { "resolved" } else { "firing" }.to_owned(),
-            // Source: "Send an Alert Event", Events API v2 of PagerDuty.
+            // These values come from "Send an Alert Event" in PagerDuty's Events API v2.
             "action" => if self.is_resolved { "resolve" } else { "trigger" }.to_owned(),
             _ => String::new(),
         }
@@ -67,9 +69,10 @@ mod tests {
 
     use super::*;
 
-    /// Without it a pool's name or a cloud's words could add fields to the JSON, ping a whole channel, or send a secret.
+    /// A pool name or cloud error must not be able to add JSON fields, ping a channel, or leak a
+    /// secret.
     #[test]
-    fn what_a_message_says_stays_text() {
+    fn alert_text_is_not_interpreted_as_json_template_or_variable() {
         let environment: Environment =
             Arc::new(|name| (name == "KEY").then(|| "s3cret".to_owned()));
         let message = AlertMessage {

@@ -8,7 +8,7 @@ use reqwest::{Client, Url};
 
 use super::{NotifyError, alert_message::AlertMessage, exchange::exchange, headers::expand};
 
-/// Whoever is told of what wants a person.
+/// The webhook that receives alerts for operators.
 pub struct AlertWebhook {
     spec: NotificationsSpec,
     template: AlertTemplate,
@@ -18,11 +18,11 @@ pub struct AlertWebhook {
 }
 
 impl AlertWebhook {
-    /// Connects to nothing yet.
+    /// Creates the webhook client without connecting.
     ///
     /// # Errors
     ///
-    /// A specification that cannot work here.
+    /// Returns an error if the template is invalid or the HTTP client cannot be created.
     pub fn new(
         spec: NotificationsSpec,
         clock: Clock,
@@ -33,15 +33,17 @@ impl AlertWebhook {
             navarch_outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust);
         Ok(Self {
             template: AlertTemplate::read(&spec.template).map_err(NotifyError::Failed)?,
-            client: client.map_err(|why| NotifyError::Failed(format!("HTTP client: {why}")))?,
+            client: client.map_err(|why| {
+                NotifyError::Failed(format!("cannot create the HTTP client: {why}"))
+            })?,
             spec,
             clock,
             environment,
         })
     }
 
-    /// Tells it, once.
-    pub async fn tell(&self, message: &AlertMessage) -> Result<(), NotifyError> {
+    /// Sends one alert, without retrying.
+    pub async fn send(&self, message: &AlertMessage) -> Result<(), NotifyError> {
         let body = message.fill(&self.template, &self.environment)?;
         let headers = expand(&self.spec.headers, &self.environment)?;
         let request = self.client.post(self.url()?).headers(headers).json(&body);
@@ -55,11 +57,12 @@ impl AlertWebhook {
             "" => self.spec.url.clone(),
             _ => (self.environment)(variable).ok_or_else(|| {
                 NotifyError::Failed(format!(
-                    "the environment variable `{variable}` is missing on this replica; set it and start the replica again"
+                    "the environment variable `{variable}` is missing on this replica; set it \
+                     and restart the replica"
                 ))
             })?,
         };
-        // The message never repeats it: it may be a secret.
-        Url::parse(url.trim()).map_err(|error| NotifyError::Failed(format!("not a url: {error}")))
+        // The error omits the URL, because it may contain a secret.
+        Url::parse(url.trim()).map_err(|error| NotifyError::Failed(format!("invalid URL: {error}")))
     }
 }

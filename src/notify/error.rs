@@ -1,10 +1,10 @@
-/// Why somebody was not told, sorted by what may be concluded from it.
+/// An error from sending a notification, classified by whether a retry can help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotifyError {
-    /// It was heard and refused: telling it again would come to the same.
+    /// The recipient rejected the notification. A retry would get the same result.
     #[error("refused: {0}")]
     Refused(String),
-    /// It may not have been heard: tell it again.
+    /// The notification may not have been delivered and should be retried.
     #[error("{0}")]
     Failed(String),
 }

@@ -7,21 +7,21 @@ use serde::Deserialize;
 
 use super::NotifyError;
 
-/// Answers longer than this are not read on, in bytes.
+/// The maximum number of response bytes to read.
 const ANSWER_LIMIT: usize = 64 * 1024;
-/// How much of an answer is repeated in a message, in bytes.
+/// The maximum number of response bytes to quote in an error message.
 const QUOTE_LIMIT: usize = 300;
 
-/// A successful answer: its body, as far as it was read.
+/// A successful response, with its body up to the size limit.
 pub(super) struct Answer {
     status: StatusCode,
     body: Vec<u8>,
-    /// There was more.
+    /// Whether the body exceeded the size limit.
     cut: bool,
 }
 
 impl Answer {
-    /// The body as JSON.
+    /// Decodes the body as JSON.
     pub(super) fn json<'a, T: Deserialize<'a>>(&'a self) -> Result<T, NotifyError> {
         if self.cut {
             return Err(NotifyError::Failed(format!(
@@ -32,15 +32,15 @@ impl Answer {
         serde_json::from_slice(&self.body).map_err(|error| {
             let body = quote(&self.body);
             NotifyError::Failed(format!(
-                "{} with a body that is not the contract's ({error}): {body}",
+                "{} with a body that is not in the expected format ({error}): {body}",
                 self.status
             ))
         })
     }
 }
 
-/// Sends `request` and reads its answer, within `limit`. Anything but a success is an error that says what a
-/// person needs to find the cause.
+/// Sends `request` and reads the response within `limit`. A non-success status becomes an error
+/// with the status and the server's message.
 pub(super) async fn exchange(
     request: RequestBuilder,
     clock: &Clock,
@@ -48,7 +48,7 @@ pub(super) async fn exchange(
 ) -> Result<Answer, NotifyError> {
     match clock.timeout(limit, send(request)).await {
         Ok(answered) => answered,
-        Err(_) => Err(NotifyError::Failed(format!("no answer within {} s", limit.as_secs_f64()))),
+        Err(_) => Err(NotifyError::Failed(format!("no response within {} s", limit.as_secs_f64()))),
     }
 }
 
@@ -63,15 +63,15 @@ async fn send(request: RequestBuilder) -> Result<Answer, NotifyError> {
     if status.is_redirection() {
         let to = location.unwrap_or_else(|| "nowhere".to_owned());
         return Err(NotifyError::Failed(format!(
-            "{status} (redirect to {to}, which is not followed: write the url that it leads to)"
+            "{status} (redirect to {to}, which is not followed: configure the final URL)"
         )));
     }
-    let said = format!("{status}: {}", words(&answer.body));
+    let detail = format!("{status}: {}", error_text(&answer.body));
     let try_again = matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
     if status.is_client_error() && !try_again {
-        return Err(NotifyError::Refused(said));
+        return Err(NotifyError::Refused(detail));
     }
-    Err(NotifyError::Failed(said))
+    Err(NotifyError::Failed(detail))
 }
 
 async fn read(response: Response) -> Result<Answer, NotifyError> {
@@ -80,31 +80,33 @@ async fn read(response: Response) -> Result<Answer, NotifyError> {
     Ok(Answer { status, body, cut })
 }
 
-/// Without the url, which may hold what is nobody's business; the caller names the key that it comes from.
+/// Converts a request error and omits the URL, which may contain secrets. The caller adds the URL's
+/// configuration key.
 fn failed(error: reqwest::Error) -> NotifyError {
     NotifyError::Failed(causes(&error.without_url()))
 }
 
 #[derive(Deserialize)]
-struct Words {
+struct ErrorBody {
     #[serde(alias = "error")]
     message: String,
 }
 
-/// What a refusal says: the `message` or `error` of a JSON body, else the body's beginning.
-fn words(body: &[u8]) -> String {
-    match serde_json::from_slice::<Words>(body) {
-        Ok(Words { message }) => quote(message.as_bytes()),
+/// Extracts the error text from a response: the JSON `message` or `error` field, or else the start
+/// of the body.
+fn error_text(body: &[u8]) -> String {
+    match serde_json::from_slice::<ErrorBody>(body) {
+        Ok(ErrorBody { message }) => quote(message.as_bytes()),
         Err(_) => quote(body),
     }
 }
 
-/// Foreign text made fit for a log line.
+/// Truncates external text and replaces unprintable characters, so that it is safe to log.
 pub(super) fn quote(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(&text[..text.len().min(QUOTE_LIMIT)]);
     let shown: String = text.replace(navarch_outbound::is_unprintable, " ");
     let shown = shown.trim();
-    if shown.is_empty() { "(no words)".to_owned() } else { shown.to_owned() }
+    if shown.is_empty() { "(empty)".to_owned() } else { shown.to_owned() }
 }
 
 #[cfg(test)]
@@ -118,14 +120,13 @@ mod tests {
         drained: bool,
     }
 
-    /// Without it a workload system's answer could end the leader that asked, or wreck a terminal.
     #[test]
-    fn fuzz_answers_are_understood_or_quoted() {
+    fn fuzz_webhook_responses_decode_or_yield_printable_errors() {
         const WORDS: [&str; 4] = ["drained", "message", "error", "true"];
         let target = Target::text("workload-answer", &WORDS).seed(r#"{"drained": true}"#);
         target.seed(r#"{"message": "job 7 must not move", "code": 3}"#).check(|body| {
-            let said = words(body);
-            assert!(!said.is_empty() && !said.chars().any(char::is_control), "{said:?}");
+            let detail = error_text(body);
+            assert!(!detail.is_empty() && !detail.chars().any(char::is_control), "{detail:?}");
             let answer = Answer { status: StatusCode::OK, body: body.to_vec(), cut: false };
             match answer.json::<Drained>() {
                 Ok(Drained { drained }) => assert!(drained || !body.is_empty()),
@@ -134,20 +135,19 @@ mod tests {
         });
     }
 
-    /// Without it the reason of a refusal would be lost in JSON, or wreck a terminal.
     #[test]
-    fn a_refusal_is_told_in_its_own_words() {
+    fn error_text_is_extracted_from_response_body_and_sanitized() {
         let table: [(&[u8], &str); 6] = [
             (br#"{"message": "job 7 must not move"}"#, "job 7 must not move"),
             (br#"{"error": "no such node", "code": 3}"#, "no such node"),
             (br#"{"error": {"code": 3}}"#, r#"{"error": {"code": 3}}"#),
             (b"not now\n", "not now"),
             (b"a\x1b[2Jb", "a [2Jb"),
-            (b"", "(no words)"),
+            (b"", "(empty)"),
         ];
         for (body, expected) in table {
-            assert_eq!(words(body), expected);
+            assert_eq!(error_text(body), expected);
         }
-        assert_eq!(words(&[b'x'; 10_000]).len(), QUOTE_LIMIT);
+        assert_eq!(error_text(&[b'x'; 10_000]).len(), QUOTE_LIMIT);
     }
 }

@@ -5,11 +5,10 @@ use navarch_host::{Clock, guarded};
 
 use super::{DrainStatus, Notice, Notifier, NotifyError};
 
-/// How long a call may take.
-const LONGEST_CALL: Duration = Duration::from_secs(30);
+/// The timeout for one call to a custom notifier.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A notifier of the program that embeds the control plane, of which nothing is taken for granted: a call that
-/// panics or hangs counts as not heard, and is made again.
+/// Wraps a custom notifier, so that a panic or a timeout becomes a retryable failure.
 pub(super) struct Guarded {
     pub(super) notifier: Arc<dyn Notifier>,
     pub(super) clock: Clock,
@@ -20,7 +19,7 @@ impl Guarded {
         &self,
         call: impl Future<Output = Result<T, NotifyError>> + Send,
     ) -> Result<T, NotifyError> {
-        let called = guarded(&self.clock, LONGEST_CALL, call).await;
+        let called = guarded(&self.clock, CALL_TIMEOUT, call).await;
         called.unwrap_or_else(|mishap| Err(NotifyError::Failed(format!("the notifier {mishap}"))))
     }
 }
@@ -50,12 +49,12 @@ mod tests {
     use navarch_proto::fleet::NotifierSpec;
 
     use super::*;
-    use crate::Channels;
+    use crate::NotificationTargets;
 
-    struct Breaks;
+    struct FaultyNotifier;
 
     #[async_trait]
-    impl Notifier for Breaks {
+    impl Notifier for FaultyNotifier {
         async fn cordon(&self, _: &Notice) -> Result<(), NotifyError> {
             panic!("no luck")
         }
@@ -73,26 +72,26 @@ mod tests {
         }
     }
 
-    /// Without it a replica without the program's notifier would take drains for over that nobody was told of, or a
-    /// notifier that panics would never be called again about that node.
     #[tokio::test(flavor = "current_thread")]
-    async fn an_own_notifier_is_called_under_guard() {
+    async fn missing_panicking_or_hanging_custom_notifier_yields_an_error() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let spec = NotifierSpec { r#type: "custom".to_owned(), ..NotifierSpec::default() };
         let environment = Arc::new(|_: &str| None) as _;
-        let none = Channels::build(&spec, &clock, &environment, None).err().unwrap();
-        assert!(none.to_string().contains("the program of the leading replica has none"), "{none}");
+        let none = NotificationTargets::build(&spec, &clock, &environment, None).err().unwrap();
+        assert!(none.to_string().contains("the leader's binary has no custom notifier"), "{none}");
 
-        let own: Arc<dyn Notifier> = Arc::new(Breaks);
-        let channels = Channels::build(&spec, &clock, &environment, Some(&own)).unwrap();
-        let (own, notice) =
+        let custom: Arc<dyn Notifier> = Arc::new(FaultyNotifier);
+        let channels =
+            NotificationTargets::build(&spec, &clock, &environment, Some(&custom)).unwrap();
+        let (custom, notice) =
             (channels.notifier, Notice { node_id: "n".into(), reason: "".into(), at_ms: 0 });
         let failed = |why: &str| Err(NotifyError::Failed(why.to_owned()));
-        assert_eq!(own.cordon(&notice).await, failed("the notifier panicked, no luck"));
-        let (late, ()) = tokio::join!(own.uncordon(&notice), time.advance(Duration::from_secs(30)));
+        assert_eq!(custom.cordon(&notice).await, failed("the notifier panicked, no luck"));
+        let (late, ()) =
+            tokio::join!(custom.uncordon(&notice), time.advance(Duration::from_secs(30)));
         assert_eq!(late, failed("the notifier did not answer within 30 s"));
-        assert_eq!(own.drain(&notice).await, Err(NotifyError::Refused("not now".to_owned())));
-        assert!(own.drain_status("n").await.is_ok());
+        assert_eq!(custom.drain(&notice).await, Err(NotifyError::Refused("not now".to_owned())));
+        assert!(custom.drain_status("n").await.is_ok());
     }
 }

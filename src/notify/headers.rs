@@ -5,8 +5,8 @@ use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::NotifyError;
 
-/// The headers of a call, with each `${VARIABLE}` as the environment has it now. What a message repeats is
-/// the name of a header or a variable, never a value.
+/// Builds the request headers, expanding each `${VARIABLE}` from the current environment. Errors
+/// name the header or variable, but never include a value.
 pub(super) fn expand(
     headers: &BTreeMap<String, String>,
     environment: &Environment,
@@ -15,10 +15,11 @@ pub(super) fn expand(
     for (name, template) in headers {
         let unusable = |why: &str| NotifyError::Failed(format!("header `{name}` {why}"));
         let key = HeaderName::from_bytes(name.as_bytes())
-            .map_err(|_| unusable("is not the name of an HTTP header"))?;
+            .map_err(|_| unusable("is not a valid HTTP header name"))?;
         let text = fill_in(template, environment).map_err(|why| unusable(&why))?;
-        let mut value = HeaderValue::from_str(&text)
-            .map_err(|_| unusable("has a value with characters that a header cannot hold"))?;
+        let mut value = HeaderValue::from_str(&text).map_err(|_| {
+            unusable("has a value with characters that are not allowed in a header")
+        })?;
         value.set_sensitive(true);
         expanded.insert(key, value);
     }
@@ -33,8 +34,8 @@ pub(super) fn fill_in(template: &str, environment: &Environment) -> Result<Strin
         let value = environment(variable).filter(|value| !value.is_empty());
         let value = value.ok_or_else(|| {
             format!(
-                "needs the environment variable `{variable}`, which this replica lacks; set it \
-                 and start the replica again"
+                "needs the environment variable `{variable}`, which is not set on this replica; \
+                 set it and restart the replica"
             )
         })?;
         text.push_str(before);
@@ -64,9 +65,8 @@ mod tests {
         Ok(map["x-key"].to_str().unwrap().to_owned())
     }
 
-    /// Without it a token would be sent as the name of its variable, or appear in a report.
     #[test]
-    fn variables_are_filled_in_and_values_stay_secret() {
+    fn header_variables_are_expanded_and_never_appear_in_errors() {
         let table = [
             ("plain", Ok("plain")),
             ("Bearer ${TOKEN}", Ok("Bearer s3cret")),

@@ -1,24 +1,25 @@
-//! Telling others about nodes: the workload system that runs jobs on them, and whoever observes the fleet.
+//! Notifications about nodes, for the workload system that runs jobs on them and for fleet
+//! observers.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `notifier` | [`Notifier`]: tell of a cordon, an uncordon, a drain; ask whether a drain is over |
-//! | `noop` | [`Noop`]: nobody to tell, so that a drain is over at once |
-//! | `webhook` | [`Webhook`]: a workload system behind urls |
-//! | `alert_webhook`, `alert_message` | whoever is told of what wants a person, and in which words |
-//! | `exchange` | one HTTP exchange of a webhook: bounded in time and size, no redirects |
-//! | `headers` | headers whose `${VARIABLE}` is read when they are sent |
-//! | `observer` | [`NodeHealthObserver`], [`InstanceObserver`]: callbacks of whoever embeds the control plane |
-//! | `error` | [`NotifyError`]: refused, or not heard |
-//! | `guarded` | a notifier of an embedding program, which may panic or hang |
-//! | `schedulers` | from the configuration to a scheduler that is asked for its nodes: Slurm, Kubernetes |
-//! | `channels` | [`Channels`]: from the configuration to those who can be told |
+//! | `notifier` | [`Notifier`]: sends cordon, uncordon and drain notices, and polls drain status |
+//! | `noop` | [`Noop`]: no workload system, so drains complete immediately |
+//! | `webhook` | [`Webhook`]: a workload system reached through HTTP webhooks |
+//! | `alert_webhook`, `alert_message` | the webhook for alerts, and its message template |
+//! | `exchange` | one webhook request, with time and size limits and no redirects |
+//! | `headers` | headers in which `${VARIABLE}` is expanded for each request |
+//! | `observer` | [`NodeHealthObserver`], [`InstanceObserver`]: callbacks for embedding applications |
+//! | `error` | [`NotifyError`]: permanent rejections and retryable failures |
+//! | `guarded` | panic and timeout protection for custom notifiers |
+//! | `schedulers` | builds a Slurm or Kubernetes client from the configuration |
+//! | `targets` | [`NotificationTargets`]: builds the notifier and health observer from the configuration |
 //!
-//! Nothing here retries: whoever calls decides from [`NotifyError`], and asks again later.
+//! This module never retries. The caller decides from the [`NotifyError`] whether to try again
+//! later.
 
 mod alert_message;
 mod alert_webhook;
-mod channels;
 mod error;
 mod exchange;
 mod guarded;
@@ -27,6 +28,7 @@ mod noop;
 mod notifier;
 mod observer;
 mod schedulers;
+mod targets;
 mod webhook;
 
 #[cfg(test)]
@@ -34,6 +36,8 @@ mod webhook_test;
 
 pub use navarch_host::Environment;
 
+#[allow(deprecated, reason = "released name")]
+pub use self::targets::{Channels, tells_workloads};
 #[doc(hidden)]
 pub use self::{
     alert_message::AlertMessage,
@@ -41,12 +45,12 @@ pub use self::{
     schedulers::{is_scheduler, scheduler},
 };
 pub use self::{
-    channels::{Channels, tells_workloads},
     error::NotifyError,
     noop::Noop,
     notifier::{DrainStatus, Notice, Notifier},
     observer::{
         HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, Observers,
     },
+    targets::{NotificationTargets, has_workload_system},
     webhook::{Webhook, WebhookParts},
 };

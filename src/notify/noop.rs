@@ -2,7 +2,8 @@ use async_trait::async_trait;
 
 use super::{DrainStatus, Notice, Notifier, NotifyError};
 
-/// No workload system: nobody is told, and a node is drained as soon as that is wished.
+/// The notifier for fleets without a workload system. It sends nothing and reports every drain as
+/// complete.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Noop;
 

@@ -2,55 +2,55 @@ use async_trait::async_trait;
 
 use super::NotifyError;
 
-/// What the workload system is told about a node.
+/// A notification about a node for the workload system.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// Which node.
+    /// The node's ID.
     pub node_id: String,
-    /// Why; may be empty.
+    /// The reason for the action. It may be empty.
     pub reason: String,
-    /// When, in milliseconds since the Unix epoch.
+    /// The time of the action, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
-/// What the workload system says of a drain.
+/// The progress of a drain, as reported by the workload system.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DrainStatus {
-    /// No work is left on the node.
+    /// Whether no work is left on the node.
     pub drained: bool,
-    /// In its own words; may be empty.
+    /// The workload system's status message. It may be empty.
     pub message: String,
 }
 
-/// The system that places work on nodes, as far as the control plane talks to it. Everything may be told more
-/// than once.
+/// The interface to the workload system that schedules work on nodes. Every notification may be
+/// delivered more than once.
 #[async_trait]
 pub trait Notifier: Send + Sync {
-    /// Tells that a node takes no new work.
+    /// Notifies the workload system that a node must not receive new work.
     ///
     /// # Errors
     ///
-    /// If the notice was refused, or may not have been heard.
+    /// Returns an error if the notification was rejected or may not have been delivered.
     async fn cordon(&self, notice: &Notice) -> Result<(), NotifyError>;
 
-    /// Tells that a node takes work again; a drain under way is off.
+    /// Notifies the workload system that a node can receive work again, which cancels any drain.
     ///
     /// # Errors
     ///
-    /// If the notice was refused, or may not have been heard.
+    /// Returns an error if the notification was rejected or may not have been delivered.
     async fn uncordon(&self, notice: &Notice) -> Result<(), NotifyError>;
 
-    /// Asks for the work to be taken off a node.
+    /// Requests that the workload system move all work off a node.
     ///
     /// # Errors
     ///
-    /// If the drain was refused, or may not have been heard.
+    /// Returns an error if the request was rejected or may not have been delivered.
     async fn drain(&self, notice: &Notice) -> Result<(), NotifyError>;
 
-    /// Asks how far a drain has come.
+    /// Queries the progress of a node's drain.
     ///
     /// # Errors
     ///
-    /// If there was no usable answer.
+    /// Returns an error if there was no valid response.
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError>;
 }

@@ -4,85 +4,91 @@ use async_trait::async_trait;
 
 use super::NotifyError;
 
-/// A node whose health has become another.
+/// A change in a node's health status.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthTransition {
-    /// The fleet event that tells of it: one that comes twice has the same index.
+    /// The index of the event in the event log. A redelivery has the same index.
     pub event_index: u64,
-    /// Which node.
+    /// The node's ID.
     pub node_id: String,
-    /// What it was: `unknown`, `healthy`, `degraded` or `unhealthy`.
+    /// The previous health status: `unknown`, `healthy`, `degraded` or `unhealthy`.
     pub from: String,
-    /// What it is.
+    /// The new health status.
     pub to: String,
-    /// The rule or the check that decided; may be empty.
+    /// The health rule or check that caused the change. It may be empty.
     pub rule: String,
-    /// What that rule said, or why an operator cleared its verdict.
+    /// The rule's message, or the operator's reason for clearing its verdict.
     pub reason: String,
-    /// When, in milliseconds since the Unix epoch.
+    /// The time of the change, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
-/// An instance that has failed.
+/// The failure of an instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceFailure {
-    /// The fleet event that tells of it: one that comes twice has the same index.
+    /// The index of the event in the event log. A redelivery has the same index.
     pub event_index: u64,
-    /// Which instance.
+    /// The instance's ID.
     pub instance_id: String,
-    /// The pool that it was rented for; empty if its record is gone already.
+    /// The instance's pool. It is empty if the instance record was already deleted.
     pub pool: String,
-    /// The provider's id of its machine; empty: it has none, or its record is gone already.
+    /// The provider's ID for the machine. It is empty if there is none, or the instance record was
+    /// already deleted.
     pub provider_ref: String,
-    /// `stale`, `capacity`, `node-lost` and so on.
+    /// The kind of failure, such as `stale`, `capacity` or `node-lost`.
     pub failure: String,
-    /// In words.
+    /// A human-readable description of the failure.
     pub reason: String,
-    /// When, in milliseconds since the Unix epoch.
+    /// The time of the failure, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
-/// Told by the acting leader of every change of a node's health, in the journal's order and one at a time.
+/// Receives every node health change from the leader, one at a time and in event log order.
 ///
-/// Each is told at least once, also across changes of leader; after one, the last few may come again, with
-/// the same `event_index`. A fleet that was restored from a snapshot goes on from the index it had then. [`NotifyError::Failed`] has the transition told again later, with growing pauses,
-/// and holds up those after it; [`NotifyError::Refused`] passes it over. A call may take 30 seconds.
+/// Delivery is at least once. After a leader change, the last few transitions may be redelivered
+/// with the same `event_index`. A fleet restored from a snapshot resumes at the index in that
+/// snapshot.
+///
+/// [`NotifyError::Failed`] retries the transition with backoff and blocks later ones.
+/// [`NotifyError::Refused`] skips it. Each call times out after 30 seconds.
 #[async_trait]
 pub trait NodeHealthObserver: Send + Sync {
-    /// A node's health has become another.
+    /// Handles a change in a node's health status.
     ///
     /// # Errors
     ///
-    /// If the observer did not take it in.
+    /// Returns an error if the observer could not process the change.
     async fn on_health_transition(&self, transition: &HealthTransition) -> Result<(), NotifyError>;
 }
 
-/// Told by the acting leader of instances that failed, under the same rules as a [`NodeHealthObserver`].
+/// Receives instance failures from the leader, with the same delivery guarantees as a
+/// [`NodeHealthObserver`].
 #[async_trait]
 pub trait InstanceObserver: Send + Sync {
-    /// A machine was bought and never registered.
+    /// Handles an instance that was launched but never registered.
     ///
     /// # Errors
     ///
-    /// If the observer did not take it in.
+    /// Returns an error if the observer could not process the failure.
     async fn on_stale_instance(&self, failure: &InstanceFailure) -> Result<(), NotifyError>;
 
-    /// An order or a machine failed in any other way.
+    /// Handles any other failure of a launch request or an instance.
     ///
     /// # Errors
     ///
-    /// If the observer did not take it in.
+    /// Returns an error if the observer could not process the failure.
     async fn on_failed_instance(&self, failure: &InstanceFailure) -> Result<(), NotifyError>;
 }
 
-/// The observers that a program which embeds the control plane brings along. All replicas of a group should
-/// bring the same ones, since any may lead. Register the first one once all replicas run a build that knows
-/// observers: an older one stops at the entry that records how far they were told.
+/// The observers that an embedding application registers. All replicas should register the same
+/// observers, because any replica may become the leader. Register the first observer only once all
+/// replicas run a build that supports observers, because older builds stop at the log entry that
+/// records delivery progress.
 #[derive(Clone, Default)]
 pub struct Observers {
-    /// Told of changes of nodes' health.
+    /// The observers of node health changes.
     pub health: Vec<Arc<dyn NodeHealthObserver>>,
-    /// Told of failed instances.
+    /// The observers of instance failures.
     pub instances: Vec<Arc<dyn InstanceObserver>>,
 }
 

@@ -8,17 +8,17 @@ use navarch_scheduler::{
     slurm::{Slurm, SlurmCredential, SlurmOptions},
 };
 
-/// The limit of one call.
+/// The timeout for one call to the scheduler.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The user of Slurm who may change nodes, unless the configuration names another one.
+/// The default Slurm user for API calls.
 const SLURM_USER: &str = "root";
 
-/// Whether `spec` names a scheduler that is asked for its nodes and its work, and not only told.
+/// Returns whether `spec` configures a scheduler, which Navarch also polls for nodes and work.
 pub fn is_scheduler(spec: &NotifierSpec) -> bool {
     spec.slurm.is_some() || spec.kubernetes.is_some()
 }
 
-/// The scheduler that `spec` names. Connects to nothing yet.
+/// Creates a client for the scheduler in `spec`, without connecting.
 pub fn scheduler(
     spec: &NotifierSpec,
     clock: &Clock,
@@ -31,7 +31,7 @@ pub fn scheduler(
             Ok(Arc::new(Kubernetes::new(kubernetes_options(kubernetes, clock, environment))?))
         }
         (None, None) => {
-            let message = format!("a notifier of type {} is no scheduler", spec.r#type);
+            let message = format!("a notifier of type {} is not a scheduler", spec.r#type);
             Err(SchedulerError::Refused(message))
         }
     }

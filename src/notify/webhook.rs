@@ -12,29 +12,29 @@ use super::{
     headers::expand,
 };
 
-/// What a [`Webhook`] is made of. An empty url: nobody to tell.
+/// The configuration of a [`Webhook`]. An empty URL disables that call.
 pub struct WebhookParts {
-    /// Told of cordons.
+    /// The URL that receives cordon notifications.
     pub cordon_url: String,
-    /// Told of uncordons.
+    /// The URL that receives uncordon notifications.
     pub uncordon_url: String,
-    /// Asked for drains.
+    /// The URL that receives drain requests.
     pub drain_url: String,
-    /// Asked how far a drain has come.
+    /// The URL that is polled for drain progress.
     pub drain_status_url: String,
-    /// Told of changes of nodes' health.
+    /// The URL that receives node health changes.
     pub health_url: String,
-    /// Sent with each call; values may hold `${VARIABLE}`.
+    /// Headers for every request. Values may contain `${VARIABLE}`.
     pub headers: BTreeMap<String, String>,
-    /// Limit of one call, connecting included.
+    /// The timeout for one request, including connecting.
     pub timeout: Duration,
-    /// What the limit is measured by.
+    /// The clock for timeouts.
     pub clock: Clock,
-    /// Where the variables of headers come from.
+    /// The environment from which header variables are read.
     pub environment: Environment,
 }
 
-/// A workload system behind urls.
+/// A notifier that calls a workload system's HTTP endpoints.
 pub struct Webhook {
     parts: WebhookParts,
     client: Client,
@@ -68,11 +68,11 @@ struct StatusBody {
 }
 
 impl Webhook {
-    /// Connects to nothing yet.
+    /// Creates the webhook client without connecting.
     ///
     /// # Errors
     ///
-    /// If no HTTP client can be made.
+    /// Returns an error if the HTTP client cannot be created.
     pub fn new(parts: WebhookParts) -> Result<Self, NotifyError> {
         let urls = [
             &parts.cordon_url,
@@ -86,7 +86,7 @@ impl Webhook {
         Ok(Self { parts, client })
     }
 
-    async fn tell<B: Serialize + Sync>(
+    async fn notify<B: Serialize + Sync>(
         &self,
         (key, url): (&str, &str),
         body: &B,
@@ -94,8 +94,8 @@ impl Webhook {
         if url.is_empty() {
             return Ok(());
         }
-        let told = async { self.send(self.client.post(parsed(url)?).json(body)).await };
-        told.await.map(|_| ()).map_err(|error| at(key, error))
+        let sent = async { self.send(self.client.post(parsed(url)?).json(body)).await };
+        sent.await.map(|_| ()).map_err(|error| with_config_key(key, error))
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<Answer, NotifyError> {
@@ -103,7 +103,7 @@ impl Webhook {
         exchange(request.headers(headers), &self.parts.clock, self.parts.timeout).await
     }
 
-    async fn ask(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
+    async fn query_drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
         let url = parsed(&self.parts.drain_status_url)?;
         let answer = self.send(self.client.get(url).query(&[("node_id", node_id)])).await?;
         let StatusBody { drained, message } = answer.json()?;
@@ -115,23 +115,26 @@ impl Webhook {
 #[async_trait]
 impl Notifier for Webhook {
     async fn cordon(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.tell(("cordon_url", &self.parts.cordon_url), &body("cordon", notice)).await
+        self.notify(("cordon_url", &self.parts.cordon_url), &body("cordon", notice)).await
     }
 
     async fn uncordon(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.tell(("uncordon_url", &self.parts.uncordon_url), &body("uncordon", notice)).await
+        self.notify(("uncordon_url", &self.parts.uncordon_url), &body("uncordon", notice)).await
     }
 
     async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.tell(("drain_url", &self.parts.drain_url), &body("drain", notice)).await
+        self.notify(("drain_url", &self.parts.drain_url), &body("drain", notice)).await
     }
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
         if self.parts.drain_status_url.is_empty() {
-            let message = "it took notice, and has no drain_status_url to ask at".to_owned();
+            let message =
+                "no drain_status_url is configured, so the drain counts as complete".to_owned();
             return Ok(DrainStatus { drained: true, message });
         }
-        self.ask(node_id).await.map_err(|error| at("drain_status_url", error))
+        self.query_drain_status(node_id)
+            .await
+            .map_err(|error| with_config_key("drain_status_url", error))
     }
 }
 
@@ -148,7 +151,7 @@ impl NodeHealthObserver for Webhook {
             reason: &transition.reason,
             timestamp: rfc_3339(transition.at_ms),
         };
-        self.tell(("health_url", &self.parts.health_url), &body).await
+        self.notify(("health_url", &self.parts.health_url), &body).await
     }
 }
 
@@ -161,19 +164,19 @@ fn body<'a>(event: &'a str, notice: &'a Notice) -> NoticeBody<'a> {
     }
 }
 
-/// With the key that names the url which was called.
-fn at(key: &str, error: NotifyError) -> NotifyError {
+/// Prefixes a retryable error with the configuration key of the URL that was called.
+fn with_config_key(key: &str, error: NotifyError) -> NotifyError {
     match error {
-        NotifyError::Refused(words) => NotifyError::Refused(words),
+        NotifyError::Refused(detail) => NotifyError::Refused(detail),
         NotifyError::Failed(why) => NotifyError::Failed(format!("{key}: {why}")),
     }
 }
 
 fn parsed(url: &str) -> Result<Url, NotifyError> {
-    Url::parse(url).map_err(|error| NotifyError::Failed(format!("not a url: {error}")))
+    Url::parse(url).map_err(|error| NotifyError::Failed(format!("invalid URL: {error}")))
 }
 
-/// UTC with milliseconds; times after the year 9999 are written as its last moment.
+/// Formats a time as RFC 3339 in UTC with milliseconds. Times after the year 9999 are clamped.
 fn rfc_3339(at_ms: u64) -> String {
     let at = i64::try_from(at_ms).ok();
     let at = at.and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
@@ -183,5 +186,5 @@ fn rfc_3339(at_ms: u64) -> String {
 fn client(encrypted: bool) -> Result<Client, NotifyError> {
     let trust = if encrypted { Trust::System } else { Trust::Plaintext };
     let made = navarch_outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust);
-    made.map_err(|why| NotifyError::Failed(format!("HTTP client: {why}")))
+    made.map_err(|why| NotifyError::Failed(format!("cannot create the HTTP client: {why}")))
 }

@@ -1,4 +1,4 @@
-//! Webhooks against a server of this process that behaves as badly as real ones do.
+//! Tests webhooks against an in-process server that simulates faulty endpoints.
 
 use std::{
     collections::BTreeMap,
@@ -18,19 +18,19 @@ use navarch_proto::fleet::NotifierSpec;
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, sync::mpsc};
 
-use super::{Channels, DrainStatus, HealthTransition, Notice, NotifyError};
+use super::{DrainStatus, HealthTransition, Notice, NotificationTargets, NotifyError};
 
 /// 2026-01-01T00:00:00.250Z.
 const AT_MS: u64 = 1_767_225_600_250;
 
-/// A call that came: method, path with query, the token, the body.
+/// A recorded request: method, path with query, authorization header, and body.
 type Call = (String, String, String, String);
 
 #[derive(Clone)]
 struct Served {
     url: String,
     calls: Arc<Mutex<Vec<Call>>>,
-    /// How often `/flaky` has failed.
+    /// The number of requests to `/flaky`, of which only the first fails.
     failures: Arc<Mutex<u32>>,
     arrived: mpsc::UnboundedSender<()>,
 }
@@ -89,18 +89,18 @@ async fn answer(State(served): State<Served>, request: Request) -> Response {
     }
 }
 
-/// A body that does not end.
+/// Returns an infinite response body.
 fn endless() -> Body {
     let chunk = || Ok::<_, std::io::Error>(vec![b'x'; 16 * 1024]);
     Body::from_stream(futures::stream::repeat_with(chunk))
 }
 
-fn channels(spec: &NotifierSpec, clock: &Clock) -> Channels {
+fn channels(spec: &NotifierSpec, clock: &Clock) -> NotificationTargets {
     let environment = |name: &str| (name == "TOKEN").then(|| "s3cret".to_owned());
-    Channels::build(spec, clock, &(Arc::new(environment) as _), None).unwrap()
+    NotificationTargets::build(spec, clock, &(Arc::new(environment) as _), None).unwrap()
 }
 
-/// A workload system whose every url is `path`.
+/// Returns a webhook configuration in which every URL points to `path`.
 fn at(served: &Served, path: &str) -> NotifierSpec {
     let url = format!("{}{path}", served.url);
     NotifierSpec {
@@ -133,9 +133,8 @@ fn failed(text: &str) -> NotifyError {
     NotifyError::Failed(text.to_owned())
 }
 
-/// Without it an existing workload system would not understand what it is told.
 #[tokio::test]
-async fn notices_are_those_of_the_contract() {
+async fn webhook_requests_match_the_documented_format() {
     let (served, _arrivals) = serve().await;
     let channels = channels(&at(&served, "/take"), &Clock::system());
     channels.notifier.cordon(&notice()).await.unwrap();
@@ -175,53 +174,55 @@ async fn notices_are_those_of_the_contract() {
     assert_eq!((method.as_str(), path.as_str()), ("GET", "/drained?node_id=n+1%26a%3Db"));
 }
 
-/// Without it an outage would cancel a drain, or a refusal be repeated until the deadline.
+/// An outage must not cancel a drain, and a rejection must not be retried until the deadline.
 #[tokio::test]
-async fn failures_are_told_from_refusals() {
+async fn client_errors_are_refusals_and_other_errors_are_retryable() {
     let (served, _arrivals) = serve().await;
     let refused = NotifyError::Refused("403 Forbidden: job 7 must not move".to_owned());
     assert_eq!(drain(&served, "/refuse").await, Err(refused));
     let table = [
         ("/flaky", "drain_url: 500 Internal Server Error: starting"),
         ("/busy", "drain_url: 429 Too Many Requests: slow down"),
-        ("/late", "drain_url: 408 Request Timeout: (no words)"),
+        ("/late", "drain_url: 408 Request Timeout: (empty)"),
     ];
     for (path, expected) in table {
         assert_eq!(drain(&served, path).await, Err(failed(expected)));
     }
-    assert_eq!(drain(&served, "/flaky").await, Ok(()), "the second time");
+    assert_eq!(drain(&served, "/flaky").await, Ok(()), "the retry must succeed");
     let gone = Served { url: "http://127.0.0.1:1".to_owned(), ..served };
     let error = drain(&gone, "/secret-path").await.unwrap_err().to_string();
     assert!(error.starts_with("drain_url: error sending request"), "{error}");
     assert!(error.contains("refused") && !error.contains("secret-path"), "{error}");
 }
 
-/// Without it a token would travel to wherever a redirect points.
+/// Following a redirect could send the token to another host.
 #[tokio::test]
-async fn redirects_are_named_and_not_followed() {
+async fn redirects_are_reported_and_not_followed() {
     let (served, _arrivals) = serve().await;
     let expected = "307 Temporary Redirect (redirect to http://elsewhere.example/take-it, which is not \
-                    followed: write the url that it leads to)";
+         followed: configure the final URL)";
     assert_eq!(drain(&served, "/redirect").await, Err(failed(&format!("drain_url: {expected}"))));
-    let asked = status(&served, "/redirect").await;
-    assert_eq!(asked, Err(failed(&format!("drain_status_url: {expected}"))));
+    let result = status(&served, "/redirect").await;
+    assert_eq!(result, Err(failed(&format!("drain_status_url: {expected}"))));
 }
 
-/// Without it an answer that is none would count as drained, or fill the leader's memory.
 #[tokio::test]
-async fn unusable_answers_are_bounded_failures() {
+async fn malformed_or_oversized_drain_status_is_a_failure() {
     let (served, _arrivals) = serve().await;
     let error = status(&served, "/garbage").await.unwrap_err().to_string();
     assert!(error.starts_with("drain_status_url: 200 OK with a body that is not"), "{error}");
     assert!(error.ends_with(": drained? who knows"), "{error}");
     let expected = "drain_status_url: 200 OK with a body over the limit of 65536 bytes";
     assert_eq!(status(&served, "/huge").await, Err(failed(expected)));
-    assert_eq!(drain(&served, "/huge").await, Ok(()), "nobody needs to read what a success says");
+    assert_eq!(
+        drain(&served, "/huge").await,
+        Ok(()),
+        "the body of a successful notification is ignored"
+    );
 }
 
-/// Without it a workload system that never answers would hold a drain's notice for ever.
 #[tokio::test]
-async fn a_call_that_hangs_ends_with_its_limit() {
+async fn hanging_webhook_call_times_out() {
     let (served, mut arrivals) = serve().await;
     let time = FakeClock::new(AT_MS);
     let clock = Clock::fake(Arc::clone(&time));
@@ -231,12 +232,11 @@ async fn a_call_that_hangs_ends_with_its_limit() {
     time.advance(Duration::from_secs(4)).await;
     assert!(!hanging.is_finished());
     time.advance(Duration::from_secs(1)).await;
-    assert_eq!(hanging.await.unwrap(), Err(failed("drain_url: no answer within 5 s")));
+    assert_eq!(hanging.await.unwrap(), Err(failed("drain_url: no response within 5 s")));
 }
 
-/// Without it a variable that one replica lacks would send its name instead of the token.
 #[tokio::test]
-async fn a_header_without_its_variable_sends_nothing() {
+async fn missing_header_variable_fails_without_sending_a_request() {
     let (served, _arrivals) = serve().await;
     let mut spec = at(&served, "/take");
     spec.headers.insert("x-key".to_owned(), "${ABSENT}".to_owned());
@@ -245,9 +245,9 @@ async fn a_header_without_its_variable_sends_nothing() {
     assert!(served.calls.lock().unwrap().is_empty());
 }
 
-/// Without it a file that names only some of the urls would fail where the original passed over the others.
+/// The Go implementation also skips URLs that are not configured.
 #[tokio::test]
-async fn urls_that_are_not_there_are_passed_over() {
+async fn unconfigured_webhook_urls_are_skipped() {
     let spec = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let webhook = channels(&spec, &Clock::system());
     assert!(webhook.health.is_none());

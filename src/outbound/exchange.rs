@@ -8,67 +8,71 @@ use reqwest::{
 
 use crate::{Body, causes, read_body};
 
-/// How much of an answer is repeated in a message.
+/// Maximum bytes of a response that a message quotes.
 const QUOTE_LIMIT: usize = 300;
 
-/// Answers longer than this are not read on.
+/// The default maximum size of a response body, in bytes.
 pub const ANSWER_LIMIT: usize = 16 * 1024 * 1024;
 
-/// A `retry-after` is not taken to mean less or more than this.
+/// The bounds that a `retry-after` value is clamped to.
 const SHORTEST_WAIT: Duration = Duration::from_secs(1);
 const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
 
-/// What came back, whatever it says.
+/// A complete HTTP response, with any status.
 pub struct Reply {
-    /// Its status.
+    /// The HTTP status code.
     pub status: StatusCode,
-    /// How long it asks to wait, within reason.
+    /// The `retry-after` delay, clamped to between one second and one hour.
     pub retry_after: Option<Duration>,
-    /// Where it says that something is.
+    /// The `location` header.
     pub location: Option<String>,
-    /// The time by the provider's clock, in milliseconds since the Unix epoch.
+    /// The `date` header, in Unix milliseconds.
     pub date_ms: Option<u64>,
-    /// Its whole body.
+    /// The complete body.
     pub body: Vec<u8>,
 }
 
-/// Why nothing whole came back.
+/// The reason that no complete response was received.
 #[derive(Debug)]
-pub enum Loss {
-    /// No connection was made: the request cannot have had an effect.
+pub enum TransportError {
+    /// No connection was made, so the request had no effect.
     NotSent(String),
-    /// The request may have been carried out.
+    /// The request may have been executed.
     Lost(String),
 }
 
-/// Sends `request` and reads its whole answer, within `limit`.
+/// Sends `request` and reads the complete response, within the timeout `limit`.
 pub async fn exchange(
     request: RequestBuilder,
     clock: &Clock,
     limit: Duration,
-) -> Result<Reply, Loss> {
+) -> Result<Reply, TransportError> {
     exchange_up_to(request, clock, limit, ANSWER_LIMIT).await
 }
 
-/// The same for answers of up to `bytes`, from those that have no pages.
+/// Like `exchange`, but with a body limit of `bytes`, for APIs without pagination.
 pub async fn exchange_up_to(
     request: RequestBuilder,
     clock: &Clock,
     limit: Duration,
     bytes: usize,
-) -> Result<Reply, Loss> {
+) -> Result<Reply, TransportError> {
     match clock.timeout(limit, send(request, clock, bytes)).await {
         Ok(result) => result,
-        Err(_) => Err(Loss::Lost(format!("no answer within {} s", limit.as_secs_f64()))),
+        Err(_) => Err(TransportError::Lost(format!("no answer within {} s", limit.as_secs_f64()))),
     }
 }
 
-async fn send(request: RequestBuilder, clock: &Clock, limit: usize) -> Result<Reply, Loss> {
+async fn send(
+    request: RequestBuilder,
+    clock: &Clock,
+    limit: usize,
+) -> Result<Reply, TransportError> {
     let response = request.send().await.map_err(|error| {
         if error.is_connect() || error.is_builder() {
-            Loss::NotSent(causes(&error))
+            TransportError::NotSent(causes(&error))
         } else {
-            Loss::Lost(causes(&error))
+            TransportError::Lost(causes(&error))
         }
     })?;
     let status = response.status();
@@ -81,16 +85,19 @@ async fn send(request: RequestBuilder, clock: &Clock, limit: usize) -> Result<Re
     Ok(Reply { status, retry_after, location, date_ms, body: read(response, limit).await? })
 }
 
-async fn read(response: Response, limit: usize) -> Result<Vec<u8>, Loss> {
-    let broken = |error| Loss::Lost(format!("the answer broke off: {}", causes(&error)));
+async fn read(response: Response, limit: usize) -> Result<Vec<u8>, TransportError> {
+    let broken =
+        |error| TransportError::Lost(format!("the response was truncated: {}", causes(&error)));
     let Body { bytes, cut } = read_body(response, limit).await.map_err(broken)?;
     if cut {
-        return Err(Loss::Lost(format!("the answer is longer than the limit of {limit} bytes")));
+        return Err(TransportError::Lost(format!(
+            "the response is longer than the limit of {limit} bytes"
+        )));
     }
     Ok(bytes)
 }
 
-/// `retry-after` as seconds or as an HTTP date.
+/// Parses the `retry-after` header, as seconds or an HTTP date.
 fn retry_after(headers: &HeaderMap, wall_ms: u64) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
     let wait = match text.parse::<u64>() {
@@ -105,7 +112,7 @@ fn http_date_ms(text: &str) -> Option<u64> {
     u64::try_from(at.as_millisecond()).ok()
 }
 
-/// Foreign text made fit for a log line.
+/// Truncates and sanitizes untrusted text for a log line.
 pub fn quote(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(&text[..text.len().min(QUOTE_LIMIT)]);
     let shown: String = text.replace(crate::is_unprintable, " ");
@@ -116,10 +123,9 @@ pub fn quote(text: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a provider's pause would be ignored, or one of a year obeyed.
     #[test]
-    fn retry_after_is_read_in_both_forms_and_bounded() {
-        // 1994-11-06T08:49:30Z.
+    fn retry_after_accepts_seconds_or_date_and_is_clamped() {
+        // This is 1994-11-06T08:49:30Z.
         let wall_ms = 784_111_770_000;
         let table = [
             ("7", Some(7)),
@@ -136,9 +142,8 @@ mod tests {
         }
     }
 
-    /// Without it a cloud could write line breaks, or megabytes, into our logs and journal.
     #[test]
-    fn foreign_text_is_made_short_and_plain() {
+    fn quote_truncates_and_removes_control_characters() {
         let long = vec![b'x'; 10_000];
         assert_eq!(quote(&long).len(), QUOTE_LIMIT);
         assert_eq!(quote(b"a\nb\x1b[2J"), "a b [2J");

@@ -1,15 +1,15 @@
-//! How Navarch calls others over HTTP: what providers, schedulers, webhooks and sources of figures have in common.
+//! Outbound HTTP, shared by providers, schedulers, webhooks and metrics sources.
 //!
-//! | what | for |
+//! | item | purpose |
 //! |---|---|
-//! | [`client`], [`client_on_socket`], [`Trust`] | a client without redirects, retries and proxies |
-//! | [`exchange`], [`exchange_up_to`] | one request and its answer, bounded in time and size; [`Reply`], [`Loss`] |
-//! | [`kubernetes`] | which cluster is called, and by what it lets us in |
+//! | [`client`], [`client_on_socket`], [`Trust`] | a client without redirects or retries |
+//! | [`exchange`], [`exchange_up_to`] | one bounded call; [`Reply`], [`TransportError`] |
+//! | [`kubernetes`] | a Kubernetes cluster's address and credentials |
 
 mod exchange;
 pub mod kubernetes;
 
-pub use self::exchange::{ANSWER_LIMIT, Loss, Reply, exchange, exchange_up_to, quote};
+pub use self::exchange::{ANSWER_LIMIT, Reply, TransportError, exchange, exchange_up_to, quote};
 
 use std::{error::Error, sync::Arc};
 
@@ -20,50 +20,50 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer},
 };
 
-/// Whose certificates are believed.
+/// The TLS trust configuration of a client.
 pub enum Trust {
-    /// Nobody's: the url is `http`. A machine that has no authorities must do.
+    /// Trusts no CA, for `http` URLs. This works on a machine without a system trust store.
     Plaintext,
-    /// Those of the system's authorities.
+    /// Trusts the system's CAs.
     System,
-    /// Those of these authorities alone.
+    /// Trusts only these CAs.
     Only(RootCertStore),
-    /// The same, and they want to know who calls.
+    /// Trusts only these CAs, and presents a client certificate.
     Mutual(RootCertStore, Identity),
 }
 
-/// By what this program proves who it is: certificates, its own first, and the key.
+/// A client certificate chain, leaf first, and its private key.
 pub type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-/// A client for whoever listens at `socket`, a path of this machine.
+/// Builds a client for the Unix socket at `socket`.
 ///
 /// # Errors
 ///
-/// Why it cannot be made, for people.
+/// Returns a message if the client cannot be built.
 pub fn client_on_socket(caller: &str, socket: &str) -> Result<Client, String> {
     let tls = tls(RootCertStore::empty(), None)?;
     let builder = builder(caller).tls_backend_preconfigured(tls).unix_socket(socket);
     builder.build().map_err(|error| causes(&error))
 }
 
-/// A client that calls itself `caller`. Redirects are answers, not followed: they could carry a token elsewhere, or turn
-/// a purchase into a read. Nothing is sent twice. Proxies of the environment are not used: whoever is called is
-/// reached as its url says.
+/// Builds a client with the user agent `caller`. It does not retry, and ignores proxy environment
+/// variables. It does not follow redirects, which could leak a token or turn a launch request into
+/// a GET.
 ///
 /// # Errors
 ///
-/// Why TLS cannot be set up, for people.
+/// Returns a message if TLS cannot be set up.
 pub fn client(caller: &str, trust: Trust) -> Result<Client, String> {
     let builder = builder(caller);
     let builder = match trust {
         Trust::Plaintext => builder.tls_backend_preconfigured(tls(RootCertStore::empty(), None)?),
-        Trust::Only(authorities) => builder.tls_backend_preconfigured(tls(authorities, None)?),
-        Trust::Mutual(authorities, identity) => {
-            builder.tls_backend_preconfigured(tls(authorities, Some(identity))?)
+        Trust::Only(ca_roots) => builder.tls_backend_preconfigured(tls(ca_roots, None)?),
+        Trust::Mutual(ca_roots, identity) => {
+            builder.tls_backend_preconfigured(tls(ca_roots, Some(identity))?)
         }
         Trust::System => {
-            // Reqwest asks the process for its cryptography; a second installation is refused, which leaves the
-            // first one in place.
+            // Reqwest uses the process-wide crypto provider. If one is already installed, this call
+            // fails and keeps it.
             let _ = ring::default_provider().install_default();
             builder
         }
@@ -79,11 +79,11 @@ fn builder(caller: &str) -> ClientBuilder {
         .user_agent(caller)
 }
 
-fn tls(authorities: RootCertStore, identity: Option<Identity>) -> Result<ClientConfig, String> {
+fn tls(ca_roots: RootCertStore, identity: Option<Identity>) -> Result<ClientConfig, String> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
-        .with_root_certificates(authorities);
+        .with_root_certificates(ca_roots);
     let mut config = match identity {
         None => config.with_no_client_auth(),
         Some((certificates, key)) => {
@@ -94,19 +94,19 @@ fn tls(authorities: RootCertStore, identity: Option<Identity>) -> Result<ClientC
     Ok(config)
 }
 
-/// A body as far as it was read.
+/// A response body, possibly truncated.
 pub struct Body {
-    /// Its bytes, as many as the limit allows.
+    /// The body's bytes, up to the limit.
     pub bytes: Vec<u8>,
-    /// It is longer than the limit.
+    /// Whether the body exceeded the limit.
     pub cut: bool,
 }
 
-/// Reads a body of at most `limit` bytes; what is beyond is not read on.
+/// Reads up to `limit` bytes of a response body, leaving the rest unread.
 ///
 /// # Errors
 ///
-/// If it breaks off.
+/// Fails if the connection breaks.
 pub async fn read_body(mut response: Response, limit: usize) -> Result<Body, reqwest::Error> {
     let mut bytes = Vec::new();
     while let Some(chunk) = response.chunk().await? {
@@ -119,7 +119,7 @@ pub async fn read_body(mut response: Response, limit: usize) -> Result<Body, req
     Ok(Body { bytes, cut: false })
 }
 
-/// An error with its causes: reqwest's own text leaves out why.
+/// Formats an error with its chain of sources, which reqwest's message omits.
 pub fn causes(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
@@ -131,8 +131,12 @@ pub fn causes(error: &dyn Error) -> String {
     text
 }
 
-/// Whether a character of somebody else's text would steer a screen: controls, line separators, and the overrides and isolates
-/// of Unicode's bidirectional algorithm (UAX #9).
+/// Returns whether a character in untrusted text could manipulate a display: controls, line
+/// separators, and the overrides and isolates of Unicode's bidirectional algorithm (UAX #9).
 pub fn is_unprintable(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
+
+/// The old name of [`TransportError`].
+#[deprecated(since = "0.3.0", note = "renamed to `TransportError`")]
+pub type Loss = TransportError;

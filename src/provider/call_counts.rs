@@ -5,12 +5,12 @@ use std::{
 
 use super::ProviderError;
 
-/// How calls to providers ended, since this replica started.
+/// Counts the results of provider calls since this replica started.
 #[derive(Debug, Default)]
 pub struct CallCounts(Mutex<BTreeMap<(String, &'static str), u64>>);
 
 impl CallCounts {
-    /// Counts one.
+    /// Counts the result of one call to `provider`.
     pub fn note<T>(&self, provider: &str, answer: &Result<T, ProviderError>) {
         let result = match answer {
             Ok(_) => "ok",
@@ -26,7 +26,7 @@ impl CallCounts {
         *counts.entry((provider.to_owned(), result)).or_default() += 1;
     }
 
-    /// By provider and result.
+    /// Returns the call counts, keyed by provider and result.
     pub fn all(&self) -> BTreeMap<(String, &'static str), u64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

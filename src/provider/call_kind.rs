@@ -1,26 +1,26 @@
 use std::time::Duration;
 
-use navarch_outbound::{Loss, Reply};
+use navarch_outbound::{Reply, TransportError};
 use reqwest::StatusCode;
 use serde::de::DeserializeOwned;
 
 use super::ProviderError;
 pub(crate) use navarch_outbound::quote;
 
-/// The wait after a refusal for too many calls that does not name one.
+/// Retry delay after a rate-limit response that does not specify one.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(5);
 
-/// What a request can have done.
+/// Whether a provider request has side effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Buys or gives back: silence leaves its effect unknown.
+    /// The request modifies a machine, so without a response its effect is unknown.
     Change,
-    /// Changes nothing.
+    /// The request is read-only.
     Read,
 }
 
 impl Kind {
-    /// The error for an answer that settles nothing.
+    /// Returns the error for an inconclusive response to this kind of request.
     pub(crate) fn unsettled(self, message: String) -> ProviderError {
         match self {
             Self::Change => ProviderError::Ambiguous(message),
@@ -28,41 +28,42 @@ impl Kind {
         }
     }
 
-    /// The error for an exchange that did not come to its end.
-    pub(crate) fn lost(self, loss: Loss) -> ProviderError {
+    /// Converts a transport error into a provider error.
+    pub(crate) fn lost(self, loss: TransportError) -> ProviderError {
         match loss {
-            Loss::NotSent(message) => ProviderError::Unreachable(message),
-            Loss::Lost(message) => self.unsettled(message),
+            TransportError::NotSent(message) => ProviderError::Unreachable(message),
+            TransportError::Lost(message) => self.unsettled(message),
         }
     }
 
-    /// Reads a JSON answer.
+    /// Decodes a JSON response body.
     pub(crate) fn decode<T: DeserializeOwned>(self, reply: &Reply) -> Result<T, ProviderError> {
         serde_json::from_slice(&reply.body).map_err(|error| {
             let body = quote(&reply.body);
-            self.unsettled(format!(
-                "{} with a body that is not the protocol's ({error}): {body}",
-                reply.status
-            ))
+            self.unsettled(format!("{} with an unexpected body ({error}): {body}", reply.status))
         })
     }
 }
 
-/// Whether a status says that the request was not carried out. That is true of the 4xx codes (RFC 9110, section 15.5), except for
-/// those that can follow an effect: 408, 409, 425 (RFC 8470), and 499, with which proxies report a call that they cancelled.
+/// Returns whether an HTTP status means that the request was not executed. This is true of 4xx
+/// codes (RFC 9110, section 15.5), except those that can follow a side effect: 408, 409, 425 (RFC
+/// 8470), and 499, which proxies use for a canceled call.
 pub(crate) fn is_rejection(status: StatusCode) -> bool {
     status.is_client_error() && !matches!(status.as_u16(), 408 | 409 | 425 | 499)
 }
 
-/// Converts the error of a call that follows an accepted change. It says nothing about whether that change took effect.
+/// Marks the error of a follow-up call as ambiguous, because the change that was already accepted
+/// may have taken effect.
 pub(crate) fn after_acceptance(error: ProviderError) -> ProviderError {
     match error {
         ProviderError::Ambiguous(_) => error,
-        _ => ProviderError::Ambiguous(format!("it was accepted, but a later call failed: {error}")),
+        _ => ProviderError::Ambiguous(format!(
+            "the request was accepted, but a later call failed: {error}"
+        )),
     }
 }
 
-/// The refusal of one call too many.
+/// Builds a rate-limit error with the reply's retry delay or the default one.
 pub(crate) fn rate_limited(message: String, reply: &Reply) -> ProviderError {
     let retry_after = reply.retry_after.unwrap_or(DEFAULT_RETRY_AFTER);
     ProviderError::RateLimited { message, retry_after }

@@ -1,13 +1,13 @@
-//! Abstract instance types (`h100-8x`) and what each cloud calls them.
+//! Abstract instance types, such as `h100-8x`, and their names on each cloud.
 
 use std::{fmt, str::FromStr};
 
-/// The kinds of provider that a configuration can name.
+/// A provider type in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProviderKind {
     /// Simulated machines.
     Fake,
-    /// Whatever speaks the HTTP provider protocol.
+    /// Any service that implements the HTTP provider protocol.
     Http,
     /// Lambda Labs.
     Lambda,
@@ -15,16 +15,16 @@ pub enum ProviderKind {
     Gcp,
     /// Amazon Web Services.
     Aws,
-    /// A provider of the program that embeds the control plane.
+    /// A provider supplied by an application that embeds the control plane.
     Custom,
 }
 
 impl ProviderKind {
-    /// Every kind, in the order they are named in messages.
+    /// All provider kinds, in the order in which messages list them.
     pub const ALL: [Self; 6] =
         [Self::Fake, Self::Http, Self::Lambda, Self::Gcp, Self::Aws, Self::Custom];
 
-    /// The value of a provider's `type` key.
+    /// Returns the kind's name, as used in a provider's `type` key.
     pub fn name(self) -> &'static str {
         match self {
             Self::Fake => "fake",
@@ -54,14 +54,14 @@ impl FromStr for ProviderKind {
     }
 }
 
-/// A provider's `type` that there is none of.
+/// Error returned for an unknown provider `type`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "there is no provider type {0:?}; use fake, http, lambda, gcp, aws, static, docker, kubernetes or custom"
 )]
 pub struct UnknownKind(String);
 
-/// A cloud does not rent out that abstract type.
+/// Error returned when a cloud has no equivalent of an abstract instance type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{kind} has no machine for {instance_type:?}; name one of its own types instead")]
 pub struct NotOffered {
@@ -69,14 +69,14 @@ pub struct NotOffered {
     instance_type: String,
 }
 
-/// One abstract type.
+/// A cloud-independent instance type, with its name on each cloud.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbstractType {
-    /// The name to use in a pool.
+    /// The type's name in a pool's configuration.
     pub name: &'static str,
-    /// GPUs in one machine.
+    /// Number of GPUs per machine.
     pub gpu_count: u32,
-    /// The GPU's model.
+    /// The GPU model.
     pub gpu_type: &'static str,
     lambda: Option<&'static str>,
     gcp: Option<&'static str>,
@@ -92,7 +92,7 @@ const fn entry(
     AbstractType { name, gpu_count, gpu_type, lambda, gcp, aws }
 }
 
-/// The abstract types of the first release; [`abstract_types`] has all.
+/// The abstract types of the first release. Use [`abstract_types`] for the complete list.
 #[rustfmt::skip]
 pub const ABSTRACT_TYPES: [AbstractType; 7] = [
     entry(("h100-8x", 8, "h100"), Some("gpu_8x_h100_sxm5"), Some("a3-highgpu-8g"), Some("p5.48xlarge")),
@@ -104,7 +104,7 @@ pub const ABSTRACT_TYPES: [AbstractType; 7] = [
     entry(("l4-1x", 1, "l4"), None, Some("g2-standard-4"), Some("g6.xlarge")),
 ];
 
-/// Abstract types of newer GPUs. Source: the clouds' own lists of instance types.
+/// Abstract types for newer GPUs. Source: each cloud's list of instance types.
 #[rustfmt::skip]
 const NEWER_TYPES: [AbstractType; 4] = [
     entry(("h200-8x", 8, "h200"), None, Some("a3-ultragpu-8g"), Some("p5en.48xlarge")),
@@ -113,25 +113,24 @@ const NEWER_TYPES: [AbstractType; 4] = [
     entry(("gh200-1x", 1, "gh200"), Some("gpu_1x_gh200"), None, None),
 ];
 
-/// Every abstract type there is.
+/// Returns all abstract instance types.
 pub fn abstract_types() -> impl Iterator<Item = &'static AbstractType> {
     ABSTRACT_TYPES.iter().chain(&NEWER_TYPES)
 }
 
-/// That a cloud gives another GPU than an abstract type names; none: it does not.
+/// Returns a warning if a cloud substitutes a different GPU model for the abstract type.
 #[doc(hidden)]
 pub fn other_gpu(kind: ProviderKind, instance_type: &str) -> Option<&'static str> {
     let is_l4 = kind == ProviderKind::Gcp && instance_type == "a10-1x";
     is_l4.then_some("Google Cloud has no A10: g2-standard-4 has an L4")
 }
 
-/// What `instance_type` is called at a provider of `kind`. A name that is not abstract is taken to be the
-/// provider's own; `http`, `fake` and `custom`
-/// providers know the abstract names themselves.
+/// Returns the name of `instance_type` on a provider of the given kind. A name that is not an
+/// abstract type is returned unchanged. The `http`, `fake` and `custom` providers accept abstract
+/// names directly.
 ///
 /// # Errors
-///
-/// [`NotOffered`] if the type is abstract and that cloud has none of it.
+/// Returns [`NotOffered`] if the cloud has no equivalent of the abstract type.
 pub fn provider_type(kind: ProviderKind, instance_type: &str) -> Result<&str, NotOffered> {
     let Some(known) = abstract_type(instance_type) else {
         return Ok(instance_type);
@@ -145,7 +144,7 @@ pub fn provider_type(kind: ProviderKind, instance_type: &str) -> Result<&str, No
     name.ok_or_else(|| NotOffered { kind, instance_type: instance_type.to_owned() })
 }
 
-/// The abstract type of that name.
+/// Looks up an abstract instance type by name.
 pub fn abstract_type(name: &str) -> Option<&'static AbstractType> {
     abstract_types().find(|known| known.name == name)
 }
@@ -154,9 +153,8 @@ pub fn abstract_type(name: &str) -> Option<&'static AbstractType> {
 mod tests {
     use super::*;
 
-    /// Without it a wrong cell would rent the wrong machine, or one eight times as dear.
     #[test]
-    fn the_table_is_the_contracts() {
+    fn abstract_types_map_to_the_documented_cloud_types() {
         let contract = "
             h100-8x gpu_8x_h100_sxm5 / a3-highgpu-8g / p5.48xlarge;
             h100-1x gpu_1x_h100_pcie / a3-highgpu-1g / p5.4xlarge;
@@ -177,15 +175,13 @@ mod tests {
         assert_eq!(contract.split(';').count(), ABSTRACT_TYPES.len());
     }
 
-    /// Without it a pool could not name a type that only its cloud knows.
     #[test]
-    fn a_providers_own_name_passes() {
+    fn native_instance_type_name_is_passed_through() {
         assert_eq!(provider_type(ProviderKind::Aws, "g6e.48xlarge"), Ok("g6e.48xlarge"));
     }
 
-    /// Without it a type that a cloud lacks would be refused by the cloud, with a message of its own.
     #[test]
-    fn a_missing_cell_says_what_to_do() {
+    fn unavailable_abstract_type_error_suggests_a_native_type() {
         let refused = provider_type(ProviderKind::Lambda, "l4-1x").unwrap_err();
         assert_eq!(
             refused.to_string(),

@@ -1,4 +1,4 @@
-//! What the clouds with APIs of their own have in common.
+//! Code shared by the providers that call a native cloud API.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -20,10 +20,11 @@ use super::{
     timestamp::millis,
 };
 
-/// How long the listings of AWS and Google Cloud are taken to lag. The orphan sweep assumes the same.
+/// Assumed maximum delay before a new machine appears in AWS and Google Cloud listings. The orphan
+/// sweep assumes the same delay.
 pub(super) const LISTING_LAG: Duration = Duration::from_secs(60);
 
-/// The API of a cloud.
+/// An HTTP client for a cloud's API.
 pub(super) struct CloudApi {
     client: Client,
     base: Url,
@@ -32,7 +33,8 @@ pub(super) struct CloudApi {
 }
 
 impl CloudApi {
-    /// That at the `url` of the configuration, else at `usual`. Connects to nothing yet.
+    /// Creates a client for the configured `url`, or for `usual` if none is set. No connection is
+    /// made yet.
     pub(super) fn new(
         spec: &ProviderSpec,
         usual: &str,
@@ -47,13 +49,13 @@ impl CloudApi {
         Ok(Self { client, base, caller: options.caller, clock: clock.clone() })
     }
 
-    /// One at an address of this machine's file system.
+    /// Creates a client for an API on a Unix socket.
     pub(super) fn on_socket(socket: &str, caller: (&str, &Clock)) -> Result<Self, String> {
-        // The name of the host is of no meaning there.
+        // The host name is ignored on a Unix socket.
         Self::over(client_on_socket(caller.0, socket)?, "http://localhost", caller)
     }
 
-    /// One whose certificates are believed as `trust` says.
+    /// Creates a client that verifies the server's certificate according to `trust`.
     pub(super) fn trusting(
         url: &str,
         trust: Trust,
@@ -68,10 +70,10 @@ impl CloudApi {
         Ok(Self { client, base, caller: caller.to_owned(), clock: clock.clone() })
     }
 
-    /// The address with further path segments, which are escaped.
+    /// Returns the base URL with the given path segments escaped and appended.
     pub(super) fn url(&self, path: &[&str]) -> Url {
         let mut url = self.base.clone();
-        // A checked base always has a path to extend.
+        // A validated base URL always accepts path segments.
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
         }
@@ -82,17 +84,18 @@ impl CloudApi {
         self.client.request(method, self.url(path))
     }
 
-    /// A request to an address that is not below the API's own.
+    /// Builds a request to a URL outside the API's base URL.
     pub(super) fn request_to(&self, method: Method, url: Url) -> RequestBuilder {
         self.client.request(method, url)
     }
 
-    /// Says in whose session a change is made, for whoever reads the cloud's records.
-    pub(super) fn signed_off(&self, request: RequestBuilder, session: u64) -> RequestBuilder {
+    /// Adds the leader session to the `User-Agent` header, so that it appears in the cloud's audit
+    /// log.
+    pub(super) fn with_session(&self, request: RequestBuilder, session: u64) -> RequestBuilder {
         request.header(USER_AGENT, format!("{} session/{session}", self.caller))
     }
 
-    pub(super) async fn ask(
+    pub(super) async fn send(
         &self,
         request: RequestBuilder,
         kind: Kind,
@@ -101,23 +104,23 @@ impl CloudApi {
     }
 }
 
-/// What the configuration says of a provider beyond the keys that all types share.
+/// Accessor for a provider's type-specific configuration options.
 #[derive(Clone, Copy)]
 pub(super) struct CloudOptions<'a>(pub(super) &'a ProviderSpec);
 
 impl<'a> CloudOptions<'a> {
-    /// A text; empty: it is not there.
+    /// Returns a string option, or an empty string if it is not set.
     pub(super) fn text(self, key: &str) -> &'a str {
         self.0.options.get(key).map_or("", String::as_str)
     }
 
-    /// A list of names, which have no commas.
+    /// Returns the items of a comma-separated list option.
     pub(super) fn list(self, key: &str) -> Vec<String> {
         let items = self.text(key).split(',').filter(|item| !item.is_empty());
         items.map(ToOwned::to_owned).collect()
     }
 
-    /// What stands under `key`, by name.
+    /// Returns the entries of a map option, which are stored as `key.name`.
     pub(super) fn map(self, key: &str) -> BTreeMap<String, String> {
         let entries = self.0.options.iter().filter_map(|(name, value)| {
             let name = name.strip_prefix(key)?.strip_prefix('.')?;
@@ -126,7 +129,8 @@ impl<'a> CloudOptions<'a> {
         entries.collect()
     }
 
-    /// The metadata service to ask for credentials, if the configuration says so; `usual` is where the cloud has it.
+    /// Returns the URL of the metadata service if `credentials` is `instance`. `usual` is the
+    /// cloud's default URL.
     pub(super) fn metadata(self, usual: &str) -> Result<Option<Url>, String> {
         if self.text("credentials") != "instance" {
             return Ok(None);
@@ -136,39 +140,42 @@ impl<'a> CloudOptions<'a> {
         Url::parse(url).map(Some).map_err(|error| format!("metadata_url {url:?}: {error}"))
     }
 
-    /// Prices of `prices`, in US dollars an hour, by instance type.
+    /// Returns the `prices` option: US dollars per hour, by instance type.
     pub(super) fn prices(self) -> BTreeMap<String, f64> {
         let prices = self.map("prices").into_iter();
         prices.filter_map(|(name, price)| Some((name, price.parse().ok()?))).collect()
     }
 }
 
-/// Whether a provider is only watched: nothing is bought or ended there.
+/// Returns whether a provider is in observe mode, in which no machines are launched or terminated.
 pub fn observes(spec: &ProviderSpec) -> bool {
     spec.options.get("mode").is_some_and(|mode| mode == "observe")
 }
 
-/// When an order was made, by its id: a UUIDv7 (RFC 9562, section 5.7) begins with the time.
-pub(super) fn ordered_at_ms(instance_id: &str) -> Option<u64> {
+/// Returns the creation time of a launch request from its instance ID. The ID is a UUIDv7, which
+/// starts with a timestamp (RFC 9562, section 5.7).
+pub(super) fn requested_at_ms(instance_id: &str) -> Option<u64> {
     let hex = instance_id.strip_prefix("i-")?.get(..12)?;
     u64::from_str_radix(hex, 16).ok()
 }
 
-/// Whether an order is too old to be sent: the cloud may have forgotten it, and would sell a second machine.
+/// Returns whether a launch request is too old to resend. The cloud may have expired its
+/// idempotency key and would launch a second machine.
 pub(super) fn is_older(instance_id: &str, limit: Duration, clock: &Clock) -> bool {
-    let made = ordered_at_ms(instance_id);
+    let made = requested_at_ms(instance_id);
     made.is_some_and(|at| clock.wall_ms().saturating_sub(at) > millis(limit))
 }
 
-/// The machines that bear a label, each once, by id. Filters of clouds know labels in a shortened form.
-pub(super) fn bearing(machines: Vec<Machine>, (name, value): (&str, &str)) -> Vec<Machine> {
+/// Returns the machines that have exactly this label, deduplicated and sorted by ID. Cloud-side
+/// filters match only a shortened form of the label.
+pub(super) fn with_label(machines: Vec<Machine>, (name, value): (&str, &str)) -> Vec<Machine> {
     let ours =
         machines.into_iter().filter(|one| one.labels.get(name).is_some_and(|is| is == value));
     let by_id: BTreeMap<_, _> = ours.map(|one| (one.id.clone(), one)).collect();
     by_id.into_values().collect()
 }
 
-/// Offers of many places, as one of each type with all of its regions.
+/// Merges per-location offers into one entry per instance type that lists all its regions.
 pub(super) fn merged(offers: impl IntoIterator<Item = InstanceType>) -> Vec<InstanceType> {
     let mut types: BTreeMap<String, InstanceType> = BTreeMap::new();
     for offer in offers {
@@ -185,43 +192,44 @@ pub(super) fn merged(offers: impl IntoIterator<Item = InstanceType>) -> Vec<Inst
     types.into_values().collect()
 }
 
-/// Machines that a cloud says it does not know. Some say so for minutes of a machine that was just bought.
-pub(super) struct Unseen {
-    /// How long it must say so before it counts.
-    patience: Duration,
+/// Tracks machines that a cloud reports as not found. Some clouds do this for minutes after a
+/// launch.
+pub(super) struct NotFoundTracker {
+    /// How long a machine must be reported as not found before it is considered gone.
+    grace_period: Duration,
     since: Mutex<BTreeMap<String, Instant>>,
 }
 
-/// Machines that are remembered as unseen.
-const UNSEEN_LIMIT: usize = 10_000;
+/// Maximum number of tracked not-found machines.
+const MAX_TRACKED: usize = 10_000;
 
-impl Unseen {
-    pub(super) fn new(patience: Duration) -> Self {
-        Self { patience, since: Mutex::default() }
+impl NotFoundTracker {
+    pub(super) fn new(grace_period: Duration) -> Self {
+        Self { grace_period, since: Mutex::default() }
     }
 
-    /// The cloud does not know the machine.
+    /// Records that the cloud did not find the machine.
     ///
     /// # Errors
-    ///
-    /// It may be too new to be seen.
+    /// Fails during the grace period, because the machine may be too new to be visible.
     pub(super) fn note(&self, id: &str, clock: &Clock) -> Result<(), ProviderError> {
         let now = clock.now();
         let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
-        if since.len() >= UNSEEN_LIMIT {
+        if since.len() >= MAX_TRACKED {
             since.clear();
         }
         let first = *since.entry(id.to_owned()).or_insert(now);
-        if now.since(first) >= self.patience {
+        if now.since(first) >= self.grace_period {
             return Ok(());
         }
         Err(ProviderError::Unanswered(format!(
-            "machine {id} is not known there, which is believed after {} s, for a new one is not seen at once",
-            self.patience.as_secs()
+            "machine {id} was not found; it counts as gone only after {} s, because a new \
+             machine may not be visible yet",
+            self.grace_period.as_secs()
         )))
     }
 
-    /// The cloud knows it.
+    /// Records that the cloud found the machine, which resets its grace period.
     pub(super) fn seen(&self, id: &str) {
         self.since.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
     }
@@ -235,31 +243,31 @@ mod tests {
 
     use super::*;
 
-    /// Without it an order of yesterday would be sent again to a cloud that has forgotten it, and buy a second machine.
     #[test]
-    fn the_age_of_an_order_is_in_its_id() {
+    fn launch_request_age_is_derived_from_its_instance_id() {
         let id = "i-0193e2c4a1007000800000000000000a";
         let made = 0x0193_e2c4_a100;
-        assert_eq!(ordered_at_ms(id), Some(made));
-        assert_eq!(ordered_at_ms("mine"), None);
+        assert_eq!(requested_at_ms(id), Some(made));
+        assert_eq!(requested_at_ms("mine"), None);
         let clock = |after: u64| Clock::fake(FakeClock::new(made + after));
         let hour = Duration::from_secs(3_600);
         assert!(!is_older(id, hour, &clock(3_600_000)));
         assert!(is_older(id, hour, &clock(3_600_001)));
     }
 
-    /// Without it a machine that was just bought would be taken for one that never was, and be paid for unseen.
+    /// Treating a new machine as nonexistent would leave it running and billed without being
+    /// tracked.
     #[tokio::test]
-    async fn what_is_new_is_not_missing_at_once() {
+    async fn not_found_is_trusted_only_after_the_grace_period() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
-        let unseen = Unseen::new(Duration::from_secs(300));
-        assert!(unseen.note("m", &clock).is_err());
+        let not_found = NotFoundTracker::new(Duration::from_secs(300));
+        assert!(not_found.note("m", &clock).is_err());
         time.advance(Duration::from_secs(299)).await;
-        assert!(unseen.note("m", &clock).is_err());
+        assert!(not_found.note("m", &clock).is_err());
         time.advance(Duration::from_secs(1)).await;
-        assert_eq!(unseen.note("m", &clock), Ok(()));
-        unseen.seen("m");
-        assert!(unseen.note("m", &clock).is_err());
+        assert_eq!(not_found.note("m", &clock), Ok(()));
+        not_found.seen("m");
+        assert!(not_found.note("m", &clock).is_err());
     }
 }

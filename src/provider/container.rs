@@ -1,4 +1,5 @@
-//! What clouds that rent containers have in common: the text that a machine runs elsewhere is a description of its container.
+//! Code shared by the container providers. For these providers, the user data is a JSON description
+//! of the container.
 
 use std::collections::BTreeMap;
 
@@ -10,25 +11,25 @@ use super::{
 };
 use crate::join_key::PLACEHOLDER;
 
-/// Where a container finds the authority of the group's certificates.
+/// Directory in the container that holds the group's CA certificate.
 pub(super) const CA_FOLDER: &str = "/run/navarch";
 pub(super) const CA_FILE: &str = "ca.pem";
-/// What an agent keeps. The image has the folder, and its user may write there.
+/// The agent's state directory in the container. The image contains it and makes it writable.
 pub(super) const STATE_FOLDER: &str = "/var/lib/navarch";
 
-/// What a container runs.
+/// The arguments, environment and CA certificate for a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ContainerBoot {
-    /// They follow the image's entry point; empty: those of the image.
+    /// Arguments for the image's entry point. If empty, the image's defaults apply.
     pub(super) arguments: Vec<String>,
     pub(super) environment: BTreeMap<String, String>,
-    /// The authority of the group's certificates, in PEM; empty: a public one.
+    /// The group's CA certificate in PEM format. Empty if a public CA is used.
     pub(super) ca: String,
 }
 
 impl ContainerBoot {
-    /// Reads an order's user data.
+    /// Parses the user data of a launch request.
     pub(super) fn read(user_data: &str) -> Result<Self, ProviderError> {
         if user_data.trim().is_empty() {
             return Ok(Self::default());
@@ -40,7 +41,7 @@ impl ContainerBoot {
         })
     }
 
-    /// The same, whose agent pretends to have so many GPUs.
+    /// Adds `--fake-gpus` to the arguments if the container runs an agent.
     pub(super) fn with_fake_gpus(mut self, count: u32) -> Self {
         if self.arguments.first().is_some_and(|first| first == "agent") {
             self.arguments.extend(["--fake-gpus".to_owned(), count.to_string()]);
@@ -49,7 +50,7 @@ impl ContainerBoot {
     }
 }
 
-/// The user data that starts an agent, with the image of a replica.
+/// Returns the user data for a container that runs an agent. It uses the same image as a replica.
 pub(super) fn agent(servers: &[String], node_id: &str, ca: &str) -> String {
     let mut arguments = vec!["agent", "--node-id", node_id, "--state-dir", STATE_FOLDER];
     let ca_path = format!("{CA_FOLDER}/{CA_FILE}");
@@ -63,16 +64,18 @@ pub(super) fn agent(servers: &[String], node_id: &str, ca: &str) -> String {
         environment: environment.map(|(name, value)| (name.to_owned(), value)).into(),
         ca: ca.to_owned(),
     };
-    // Texts always serialise.
+    // Serializing strings cannot fail.
     serde_json::to_string(&boot).unwrap_or_default()
 }
 
-/// GPUs of a container: those of the abstract type, else `usual`.
+/// Returns a container's GPU count: that of the abstract instance type, or `usual` for any other
+/// type.
 pub(super) fn gpu_count(instance_type: &str, usual: u32) -> u32 {
     abstract_type(instance_type).map_or(usual, |known| known.gpu_count)
 }
 
-/// What can be ordered: containers have no types of their own. `prices` are US dollars an hour.
+/// Returns the abstract types as offers, because containers have no native instance types. `prices`
+/// is in US dollars per hour.
 pub(super) fn offers(prices: &BTreeMap<String, f64>) -> Vec<InstanceType> {
     let offer = |known: &AbstractType| InstanceType {
         name: known.name.to_owned(),
@@ -91,9 +94,8 @@ pub(super) fn offers(prices: &BTreeMap<String, f64>) -> Vec<InstanceType> {
 mod tests {
     use super::*;
 
-    /// Without it a container would run no agent, or one that is not let in.
     #[test]
-    fn the_agent_of_a_container_is_described() {
+    fn container_user_data_contains_agent_arguments_and_environment() {
         let text = agent(&["https://a:1".to_owned()], "i-1", "PEM\n");
         assert!(text.contains(PLACEHOLDER), "{text}");
         let boot = ContainerBoot::read(&text).unwrap().with_fake_gpus(8);

@@ -4,73 +4,83 @@ use async_trait::async_trait;
 
 use super::{InstanceType, Machine, Order, ProviderError};
 
-/// A cloud that rents machines out.
+/// A cloud or other backend that launches and terminates machines.
 ///
-/// `session` is the id of the leader session on whose behalf the call is made; providers that keep a ledger
-/// record it. No method retries: see [`ProviderError::conclusion`] for what the caller may do next.
+/// `session` is the ID of the leader session that makes the call. Providers with an audit log
+/// record it. No method retries. See [`ProviderError::conclusion`] for how the caller should handle
+/// an error.
 #[async_trait]
 pub trait Provider: Send + Sync {
-    /// Buys the machine of `order`, or finds it: the same order again answers the same machine, also after
-    /// it was terminated, and never buys a second one. The order's bytes are sent as they are.
+    /// Launches the machine for a launch request, whose bytes are sent unchanged. The call is
+    /// idempotent: repeating a request returns the same machine, even after its termination, and
+    /// never launches a second one.
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError>;
 
-    /// Whether [`Provider::order`] can keep its promise: a cloud that knows no idempotency keys would sell a second
-    /// machine. An order of such a cloud is asked once; left without an answer it fails after the configured launch
-    /// time-out, once two complete listings more than a minute apart do not show its tag.
+    /// Returns whether [`Provider::order`] is idempotent, which requires a cloud that supports
+    /// idempotency keys. If not, each launch request is sent only once. An unanswered request then
+    /// fails after the launch timeout, once two complete listings more than a minute apart do not
+    /// contain its tag.
     fn remembers_orders(&self) -> bool {
         true
     }
 
-    /// How long a launched machine may be missing from [`Provider::list`], for a provider that can refuse a repeated request although
-    /// the first one succeeded. After a launch with an unknown result, no refusal is final before this time has passed.
+    /// Returns how long a launched machine may be missing from [`Provider::list`]. This matters for
+    /// a provider that can reject a retry even though the first request succeeded. After a launch
+    /// with an unknown result, no rejection is final until this time has passed.
     fn listing_lag(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// How fast it takes calls, where its documents say so; `max_calls_per_second` of the configuration comes first.
+    /// Returns the provider's documented API rate limit. The `max_calls_per_second` setting
+    /// overrides it.
     fn call_rate(&self) -> Option<CallRate> {
         None
     }
 
-    /// How fast it takes orders, where that is less.
+    /// Returns the rate limit for launch requests, if it is lower than the general limit.
     fn order_rate(&self) -> Option<CallRate> {
         None
     }
 
-    /// The zones of `region` that sold `instance_type` when [`Provider::instance_types`] was last asked, for a provider whose orders have
-    /// to name one.
+    /// Returns the zones of `region` that offered `instance_type` in the last call to
+    /// [`Provider::instance_types`]. Only providers whose launch requests need a zone implement
+    /// this.
     fn zones(&self, instance_type: &str, region: &str) -> Vec<String> {
         let _ = (instance_type, region);
         Vec::new()
     }
 
-    /// The machine with the provider's own id `provider_ref`; `None` if the provider says it has none.
+    /// Returns the machine with the provider's ID `provider_ref`, or `None` if the provider has no
+    /// such machine.
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError>;
 
-    /// Every machine that carries the label `(name, value)`, terminated ones that the provider still shows
-    /// included, ordered by id. Complete or an error: never the first pages alone.
+    /// Returns all machines with the label `(name, value)`, sorted by ID, including terminated ones
+    /// that the provider still lists. An incomplete listing must be returned as an error.
     async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError>;
 
-    /// Gives the machine back. Safe to repeat until the answer is not [`Termination::Accepted`].
+    /// Terminates the machine. It is safe to repeat the call while it returns
+    /// [`Termination::Accepted`].
     async fn terminate(
         &self,
         provider_ref: &str,
         session: u64,
     ) -> Result<Termination, ProviderError>;
 
-    /// False if [`Provider::restart`] is known to restart nothing, so that no lost node waits for it.
+    /// Returns `false` if [`Provider::restart`] is unsupported, so that lost nodes do not wait for
+    /// a restart.
     fn may_restart(&self) -> bool {
         true
     }
 
-    /// Restarts a machine whose agent is silent. Asked once for each silence: it is not repeated.
+    /// Restarts a machine whose agent has stopped sending heartbeats. It is called once per outage
+    /// and not retried.
     async fn restart(&self, provider_ref: &str, session: u64) -> Result<Restart, ProviderError> {
         let _ = (provider_ref, session);
         Ok(Restart::NotOffered)
     }
 
-    /// Asks for the repair of a drained machine's host. The machine keeps its id and boots again afterwards. A report may come
-    /// again with the same [`HostFault::id`].
+    /// Requests a repair of a drained machine's host. The machine keeps its ID and boots again
+    /// afterward. The call may be repeated with the same [`HostFault::id`].
     async fn repair_host(
         &self,
         provider_ref: &str,
@@ -81,16 +91,17 @@ pub trait Provider: Send + Sync {
         Ok(Restart::NotOffered)
     }
 
-    /// Whether the credentials would buy a machine, where a provider can be asked without buying; none: it cannot.
+    /// Checks with a dry run whether the credentials allow launching machines. Returns `None` if
+    /// the provider has no dry run.
     async fn may_order(&self) -> Option<Result<(), ProviderError>> {
         None
     }
 
-    /// Adds labels to a running machine, or changes their values. Its other labels stay. Adoption needs this.
+    /// Adds or updates labels on a running machine and keeps its other labels. Adopting a machine
+    /// requires this method.
     ///
     /// # Errors
-    ///
-    /// Also where the provider cannot do that.
+    /// Also fails if the provider does not support changing labels.
     async fn set_labels(
         &self,
         provider_ref: &str,
@@ -101,51 +112,51 @@ pub trait Provider: Send + Sync {
         Err(ProviderError::Invalid(message.to_owned()))
     }
 
-    /// What can be rented at present, with prices.
+    /// Returns the instance types that the provider currently offers, with prices.
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError>;
 }
 
-/// How fast a provider takes calls.
+/// A provider's API rate limit, expressed as a token bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CallRate {
-    /// How many at once, after a rest.
+    /// Burst size: the number of calls allowed without delay after an idle period.
     pub at_once: u32,
-    /// From one to the next, after those.
+    /// Interval between calls once the burst is used up.
     pub interval: Duration,
 }
 
-/// What a provider answered to a termination.
+/// The provider's response to a termination request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Termination {
-    /// Under way; ask again or read the machine to see it end.
+    /// Termination is in progress. Repeat the request or get the machine to confirm completion.
     Accepted,
-    /// The machine is gone.
+    /// The machine has been terminated.
     Gone,
-    /// The provider knows no machine of that id and says that it never did.
+    /// The provider reports that no machine with this ID ever existed.
     NeverExisted,
 }
 
-/// What a provider answered when it was to restart a machine or to repair its host.
+/// The provider's response to a restart or host repair request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Restart {
-    /// It goes down and comes up again.
+    /// The restart or repair has started.
     Begun,
-    /// The provider restarts no machines.
+    /// The provider does not support the operation.
     NotOffered,
-    /// The provider has no machine of that id.
+    /// The provider has no machine with this ID.
     NeverExisted,
 }
 
-/// What a provider is told of a faulty host.
+/// A report of a faulty host, which is sent to the provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[non_exhaustive]
 pub struct HostFault {
     /// The idempotency key of the report.
     pub id: String,
-    /// What is wrong, for people.
+    /// A human-readable description of the fault.
     pub description: String,
-    /// The GPU at fault, if one is known.
+    /// UUID of the faulty GPU, if known.
     pub gpu_uuid: Option<String>,
-    /// The XID that it reported.
+    /// The XID that the GPU reported, if any.
     pub xid: Option<u32>,
 }

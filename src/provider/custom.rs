@@ -4,23 +4,23 @@ use navarch_proto::fleet::ProviderSpec;
 
 use super::Provider;
 
-/// Makes a provider of what the fleet's configuration has under its name, or says why that cannot be. It is called
-/// again whenever that part of the configuration changes.
+/// Builds a custom provider from its configuration, or returns an error message. The factory is
+/// called again whenever that configuration changes.
 pub type CustomProviderFactory =
     Arc<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
 
-/// The providers that a program which embeds the control plane brings along, by the configured name. Only one
-/// of `type: custom` is looked for here.
+/// The provider factories of an application that embeds the control plane, keyed by provider name.
+/// They are used only for providers with `type: custom`.
 #[derive(Clone, Default)]
 pub struct CustomProviders(BTreeMap<String, CustomProviderFactory>);
 
 impl CustomProviders {
-    /// One more, in place of an earlier one of that name.
+    /// Registers a factory, replacing any earlier one with the same name.
     pub fn add(&mut self, name: &str, build: CustomProviderFactory) {
         self.0.insert(name.to_owned(), build);
     }
 
-    /// What makes the one of that name.
+    /// Returns the factory for the named provider.
     pub(super) fn get(&self, name: &str) -> Option<&CustomProviderFactory> {
         self.0.get(name)
     }

@@ -1,4 +1,4 @@
-//! What a pool asks a provider for, and which of its machines are something else by now.
+//! Derives a pool's launch parameters and finds machines that no longer match them.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 
 use super::kind::AnyKind;
 
-/// The type that the pool wants there, as the file has it.
+/// Returns the instance type that a pool configures for one provider, before any name mapping.
 pub fn wanted_type<'a>(pool: &'a PoolSpec, entry: &'a PoolProvider) -> &'a str {
     if entry.instance_type.is_empty() { &pool.instance_type } else { &entry.instance_type }
 }
 
-/// The provider's own name of that type.
+/// Returns the provider's native name for the pool's instance type.
 pub fn instance_type<'a>(
     pool: &'a PoolSpec,
     entry: &'a PoolProvider,
@@ -22,11 +22,13 @@ pub fn instance_type<'a>(
     kind.instance_type(wanted_type(pool, entry)).map_err(|error| error.to_string())
 }
 
-/// What stands behind a type of machines that the provider may take back.
+/// Suffix that marks an instance type as a spot instance.
 const SPOT: &str = ":spot";
 
-/// The types under which the pool's machines there are known, the one that is ordered next first: what is sold out on the spot market
-/// is to be had on demand. Of machines that are on demand by `on_demand_base` there are as many as `on_demand`.
+/// Returns the instance type names that the pool's machines on this provider can have, starting
+/// with the type to launch next. Spot and on-demand are separate types because their capacity is
+/// independent. `on_demand` is the current number of on-demand machines that count toward
+/// `on_demand_base`.
 pub fn known_types(entry: &PoolProvider, instance_type: &str, on_demand: u32) -> Vec<String> {
     let plain = instance_type.to_owned();
     if entry.market != "spot" {
@@ -40,7 +42,7 @@ pub fn known_types(entry: &PoolProvider, instance_type: &str, on_demand: u32) ->
     }
 }
 
-/// Whether a type is of the spot market.
+/// Returns whether an instance type name has the spot suffix.
 pub fn is_spot(known_type: &str) -> bool {
     known_type.ends_with(SPOT)
 }
@@ -49,17 +51,17 @@ fn kind(spec: &ProviderSpec) -> Option<AnyKind> {
     spec.r#type.parse().ok()
 }
 
-/// Whether `zone` may lie in `region` of that provider.
+/// Returns whether `zone` can belong to `region` on this provider.
 pub fn is_zone_of(spec: &ProviderSpec, region: &str, zone: &str) -> bool {
     kind(spec).is_none_or(|kind| kind.is_zone_of(region, zone))
 }
 
-/// Whether an order there has to name a zone, and the pool names none.
+/// Returns whether the provider requires a zone for launches but the pool configures none.
 pub fn lacks_zone(pool: &PoolSpec, spec: &ProviderSpec) -> bool {
     pool.zones.is_empty() && kind(spec).is_some_and(AnyKind::needs_zone)
 }
 
-/// The regions that the pool may use there, in their order.
+/// Returns the regions that the pool may use on this provider, in order of preference.
 pub fn regions<'a>(
     pool: &'a PoolSpec,
     entry: &'a PoolProvider,
@@ -69,7 +71,8 @@ pub fn regions<'a>(
     if entry.regions.is_empty() { std::slice::from_ref(default_region) } else { &entry.regions }
 }
 
-/// The machines of a pool that the configuration would not order any more: of another provider, type, region or zone.
+/// Returns the pool's live instances whose provider, type, region or zone no longer matches the
+/// configuration.
 pub fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instance>> {
     let ordered = pool.providers.iter().filter_map(|entry| {
         let spec = fleet.provider_spec(&entry.name)?;
@@ -77,11 +80,11 @@ pub fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instan
         Some((&*entry.name, types, regions(pool, entry, spec)))
     });
     let ordered: Vec<_> = ordered.collect();
-    // An empty name leaves the choice to the provider.
+    // An empty name lets the provider choose, so it matches any location.
     let allows = |names: &[String], name: &str| {
         names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
     };
-    let is_asked_for = |instance: &Instance| {
+    let matches_config = |instance: &Instance| {
         let place = instance.launch_place();
         ordered.iter().any(|(provider, types, regions)| {
             place.provider.as_str() == *provider
@@ -91,5 +94,5 @@ pub fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instan
         })
     };
     let machines = fleet.instances_in_pool(&pool.name);
-    machines.filter(|one| one.is_live() && !is_asked_for(one)).collect()
+    machines.filter(|one| one.is_live() && !matches_config(one)).collect()
 }

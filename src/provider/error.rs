@@ -1,67 +1,73 @@
 use std::time::Duration;
 
-/// Why a provider did not do what it was asked, sorted by what may be concluded from it.
+/// The failure of a provider call. The variants differ in whether the call took effect and whether
+/// it can be retried.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProviderError {
-    /// No machine of that type is to be had there now (`insufficient_capacity`).
+    /// The provider has no capacity for this type in this location (`insufficient_capacity`).
     #[error("no capacity: {0}")]
     Capacity(String),
-    /// The account may not rent more (`quota_exceeded`).
+    /// The account's quota is exhausted (`quota_exceeded`).
     #[error("quota exceeded: {0}")]
     Quota(String),
-    /// The order can never be carried out as it is (`invalid_request`).
-    #[error("invalid order: {0}")]
+    /// The request is invalid and can never succeed (`invalid_request`).
+    #[error("invalid request: {0}")]
     Invalid(String),
-    /// Asked too often.
-    #[error("rate limited, ask again in {} s: {message}", retry_after.as_secs())]
+    /// The provider's rate limit was exceeded.
+    #[error("rate limited, retry in {} s: {message}", retry_after.as_secs())]
     RateLimited {
-        /// What the provider said.
+        /// The provider's error message.
         message: String,
-        /// How long it asked us to wait.
+        /// The retry delay that the provider requested.
         retry_after: Duration,
     },
-    /// The provider would not deal with the request: the credentials, the address or what is asked are wrong (401, 403 and most
-    /// other 4xx).
+    /// The provider rejected the request because of its credentials, URL or content (401, 403 and
+    /// most other 4xx codes).
     #[error("refused: {0}")]
     Unauthorized(String),
-    /// The request never left: no connection could be made.
+    /// The request was not sent, because the connection failed.
     #[error("cannot reach the provider: {0}")]
     Unreachable(String),
-    /// A read was not answered, or not with an answer: nothing is known, and nothing was changed.
+    /// A read-only request got no usable response. Nothing was changed.
     #[error("no usable answer: {0}")]
     Unanswered(String),
-    /// Whether the request took effect is not known.
+    /// The request may or may not have taken effect.
     #[error("unknown whether it took effect: {0}")]
     Ambiguous(String),
 }
 
-/// What a caller may conclude from a [`ProviderError`].
+/// How a caller should proceed after a [`ProviderError`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Conclusion {
-    /// This order had no effect and never will: its instance has failed, and a fallback is a new order under
-    /// a new key.
+pub enum RetryAdvice {
+    /// The launch request had no effect and never will. Its instance has failed, and a fallback
+    /// needs a new request with a new key.
     Final,
-    /// This request had no effect: ask the same again, not sooner than after the time given. Earlier
-    /// requests under the same key may still have had one.
+    /// This attempt had no effect. Retry the same request after the given delay. Earlier attempts
+    /// with the same key may still have taken effect.
     Wait(Duration),
-    /// The request may have had its effect: ask again with the same key and bytes, or list by label, before
-    /// anything else is bought in its place.
+    /// The request may have taken effect. Before launching a substitute, retry with the same key
+    /// and bytes, or list machines by label.
     Ambiguous,
 }
 
-/// How long to wait before asking again where the provider does not say.
+/// The old name of [`RetryAdvice`].
+#[deprecated(since = "0.3.0", note = "renamed to `RetryAdvice`")]
+pub type Conclusion = RetryAdvice;
+
+/// Retry delay used when the provider does not specify one.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
 
 impl ProviderError {
-    /// What follows from this failure. Source: the table of the HTTP provider protocol.
-    pub fn conclusion(&self) -> Conclusion {
+    /// Returns whether and when to retry after this error, as defined by the HTTP provider
+    /// protocol.
+    pub fn conclusion(&self) -> RetryAdvice {
         match self {
-            Self::Capacity(_) | Self::Quota(_) | Self::Invalid(_) => Conclusion::Final,
-            Self::RateLimited { retry_after, .. } => Conclusion::Wait(*retry_after),
+            Self::Capacity(_) | Self::Quota(_) | Self::Invalid(_) => RetryAdvice::Final,
+            Self::RateLimited { retry_after, .. } => RetryAdvice::Wait(*retry_after),
             Self::Unauthorized(_) | Self::Unreachable(_) | Self::Unanswered(_) => {
-                Conclusion::Wait(DEFAULT_WAIT)
+                RetryAdvice::Wait(DEFAULT_WAIT)
             }
-            Self::Ambiguous(_) => Conclusion::Ambiguous,
+            Self::Ambiguous(_) => RetryAdvice::Ambiguous,
         }
     }
 }

@@ -8,25 +8,26 @@ use super::{
     Termination,
 };
 
-/// How long a call may take.
+/// Timeout for one call to a custom provider.
 const LONGEST_CALL: Duration = Duration::from_secs(60);
 
-/// A provider of the program that embeds the control plane, of which nothing is taken for granted: a call that
-/// panics or hangs has an error that says so, and what it may have bought is asked for again.
+/// Wraps a custom provider and converts its panics and timeouts into errors. Failed writes are
+/// reported as ambiguous, so that the caller checks whether they took effect.
 pub(super) struct Guarded {
     pub(super) provider: Arc<dyn Provider>,
     pub(super) clock: Clock,
 }
 
 impl Guarded {
-    /// Calls it; `failed` makes an error of the words for a call that did not end well.
+    /// Runs a provider call. On a panic or timeout, `failed` converts the description into an
+    /// error.
     async fn call<T: Send>(
         &self,
         call: impl Future<Output = Result<T, ProviderError>> + Send,
         failed: fn(String) -> ProviderError,
     ) -> Result<T, ProviderError> {
         let called = guarded(&self.clock, LONGEST_CALL, call).await;
-        called.unwrap_or_else(|mishap| Err(failed(format!("the provider {mishap}"))))
+        called.unwrap_or_else(|failure| Err(failed(format!("the provider {failure}"))))
     }
 }
 

@@ -1,16 +1,16 @@
 #!/bin/sh
-# Brings the agent onto this machine and starts it. The image may have it; else it is a package, or the program of a replica.
+# Installs and starts the agent. Unless the image has the binary, it comes from a package or from a replica.
 set -eu
 . /etc/navarch/agent.env
 program=/usr/bin/navarch
-# A download that stalls is given up, so that the next replica is asked.
+# A stalled download is aborted, so that the next replica is tried.
 get() {
     curl --fail --silent --show-error --location --connect-timeout 10 --speed-limit 1000 --speed-time 30 "$@"
 }
 from_replica() {
     if [ -e /etc/navarch/ca.pem ]; then set -- --cacert /etc/navarch/ca.pem; fi
     for server in $(echo "$NAVARCH_SERVER" | tr , ' '); do
-        # A program that does not run here, such as one for a newer glibc, is not kept.
+        # A binary that cannot run here, such as one built for a newer glibc, is not installed.
         get -o "$program.new" "$@" -H "authorization: Bearer $NAVARCH_AGENT_TOKEN" "$server/v1/program?arch=$(uname -m)" &&
             chmod 755 "$program.new" && "$program.new" --version && mv "$program.new" "$program" && return
     done
@@ -27,5 +27,5 @@ done
 groupadd --force --system navarch-repair
 systemctl daemon-reload
 systemctl enable navarch-agent
-# An agent that runs already has to read its new identity.
+# An agent that is already running must reload its identity.
 systemctl restart navarch-agent

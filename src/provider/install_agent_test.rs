@@ -1,8 +1,9 @@
-//! The script that installs the agent, in a folder of its own.
+//! Tests of the agent installation script, which runs in a temporary directory.
 
 use std::{fs, process::Command};
 
-/// Stand-ins for what would change this machine. The first `apt-get install` finds dpkg locked.
+/// Shell stubs for the commands that would modify this machine. The first `apt-get install` fails
+/// as if dpkg were locked.
 const MACHINE: &str = r#"
 curl() {
     while [ "$1" != -o ]; do shift; done
@@ -21,9 +22,10 @@ groupadd() { :; }
 systemctl() { echo "$1"; }
 "#;
 
-/// Without it a machine could keep a program that does not run, or get another build than the pool's package.
+/// Falling back from a package to a download could install a different build than the pool
+/// specifies.
 #[test]
-fn a_failed_install_is_tried_again_from_the_same_kind_of_source() {
+fn failed_agent_install_is_retried_from_the_same_kind_of_source() {
     for (package, steps) in [
         ("", "program\n"),
         ("https://packages/a.deb", "apt-get install\napt-get update\nsleep\napt-get install\n"),

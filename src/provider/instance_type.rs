@@ -1,29 +1,29 @@
 use serde::{Deserialize, Serialize};
 
-/// A kind of machine that a provider rents out.
+/// An instance type that a provider offers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct InstanceType {
-    /// The provider's own name of it.
+    /// The provider's name for the instance type.
     pub name: String,
-    /// GPUs in one machine.
+    /// Number of GPUs per machine.
     #[serde(default)]
     pub gpu_count: u32,
-    /// The GPU's model, as the provider calls it.
+    /// The provider's name for the GPU model.
     #[serde(default)]
     pub gpu_type: String,
     /// Main memory in gigabytes.
     #[serde(default)]
     pub memory_gb: u32,
-    /// Virtual processors.
+    /// Number of virtual CPUs.
     #[serde(default)]
     pub vcpus: u32,
-    /// US dollars an hour; 0: not told.
+    /// Price in US dollars per hour, or 0 if unknown.
     #[serde(default)]
     pub price_per_hour: f64,
-    /// Where it can be rented; empty: the provider does not say.
+    /// Regions that offer the type. Empty if the provider does not report them.
     #[serde(default)]
     pub regions: Vec<String>,
-    /// Whether the provider has one to rent out now.
+    /// Whether the provider currently has capacity for the type.
     #[serde(default = "yes")]
     pub available: bool,
 }

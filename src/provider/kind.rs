@@ -2,17 +2,17 @@ use std::str::FromStr;
 
 use super::catalogue::{NotOffered, ProviderKind, UnknownKind, provider_type};
 
-/// What a provider's `type` says. [`ProviderKind`] is of an earlier release, and programs match on all of it: later types are beside
-/// it.
+/// The value of a provider's `type` key. It extends [`ProviderKind`], which cannot gain variants
+/// because released code matches on it exhaustively.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AnyKind {
-    /// One that the earlier release knows.
+    /// A type that `ProviderKind` covers.
     Early(ProviderKind),
-    /// Machines of one's own.
+    /// Existing hosts, managed over SSH.
     Static,
-    /// Containers of the leading replica's machine.
+    /// Docker containers on the leader's machine.
     Docker,
-    /// Pods.
+    /// Kubernetes Pods.
     Kubernetes,
 }
 
@@ -20,7 +20,8 @@ impl AnyKind {
     const LATER: [(&str, Self); 3] =
         [("static", Self::Static), ("docker", Self::Docker), ("kubernetes", Self::Kubernetes)];
 
-    /// The provider's own name of `instance_type`. Types of later kinds are called as the configuration calls them.
+    /// Returns the provider's native name for `instance_type`. The static, Docker and Kubernetes
+    /// providers use the configured name unchanged.
     pub(crate) fn instance_type(self, instance_type: &str) -> Result<&str, NotOffered> {
         match self {
             Self::Early(kind) => provider_type(kind, instance_type),
@@ -28,13 +29,14 @@ impl AnyKind {
         }
     }
 
-    /// Whether `zone` may lie in `region`. Google and AWS begin the names of zones with those of their regions.
+    /// Returns whether `zone` can belong to `region`. On Google Cloud and AWS, zone names start
+    /// with the region name.
     pub(crate) fn is_zone_of(self, region: &str, zone: &str) -> bool {
-        let tells = matches!(self, Self::Early(ProviderKind::Gcp | ProviderKind::Aws));
-        !tells || zone.starts_with(region)
+        let has_prefixed_zones = matches!(self, Self::Early(ProviderKind::Gcp | ProviderKind::Aws));
+        !has_prefixed_zones || zone.starts_with(region)
     }
 
-    /// Whether an order has to name a zone.
+    /// Returns whether launch requests must specify a zone.
     pub(crate) fn needs_zone(self) -> bool {
         self == Self::Early(ProviderKind::Gcp)
     }

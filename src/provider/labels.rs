@@ -1,17 +1,20 @@
-//! The tags of a machine, by which it is found again whatever was lost.
+//! The tags that Navarch puts on every machine, so that the machine can be found even if a launch
+//! response or the fleet state is lost.
 
-/// The cluster that rented the machine. Machines without ours are never touched.
+/// Tag for the cluster that launched the machine. A cluster never modifies machines that lack its
+/// ID in this tag.
 pub const CLUSTER: &str = "navarch.cluster";
 
-/// The pool that the machine was rented for.
+/// Tag for the pool that the machine belongs to.
 pub const POOL: &str = "navarch.pool";
 
-/// The `InstanceId` of the order, which is also the order's idempotency key.
+/// Tag for the machine's `InstanceId`, which is also the launch request's idempotency key.
 pub const INSTANCE: &str = "navarch.instance";
 
-/// The configured name of the provider; a simulated agent registers its node under it.
+/// Tag for the provider's configured name. A simulated agent registers its node with this name.
 pub const PROVIDER: &str = "navarch.provider";
 
-/// When the group that bought the machine was restored from a snapshot, in milliseconds since the Unix epoch; absent: it never was.
-/// A group that sees a later time than its own is the old one.
+/// Tag for the time at which the launching group was restored from a snapshot, in milliseconds
+/// since the Unix epoch. It is absent if the group was never restored. A group that finds a later
+/// time than its own has been superseded.
 pub const RESTORED: &str = "navarch.restored";

@@ -1,4 +1,5 @@
-//! Once a cloud may have accepted a launch, no later error may say that nothing was launched.
+//! Tests that once a cloud may have accepted a launch, later errors are reported as ambiguous and
+//! never as final.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use tokio::{
 };
 
 use super::{
-    Conclusion, Machine, Order, OrderSpec, Provider, ProviderError, aws::AwsProvider,
+    Machine, Order, OrderSpec, Provider, ProviderError, RetryAdvice, aws::AwsProvider,
     docker::DockerProvider, gcp::GcpProvider, kubernetes::KubernetesProvider,
     lambda::LambdaProvider, registry::Environment,
 };
@@ -42,7 +43,7 @@ async fn respond(stream: impl AsyncRead + AsyncWrite + Unpin, (status, body): Re
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
 }
 
-/// Serves these responses in order, and refuses every connection after them. Returns the URL.
+/// Serves the given responses in order and then refuses all connections. Returns the server's URL.
 async fn serve(mut responses: Vec<Response>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -91,7 +92,8 @@ async fn launch(
     provider.order(&Order::new("m", &spec), 1).await
 }
 
-/// Launches at Google, which accepts the insert and then responds as in `later`.
+/// Launches a machine on a mock Google Cloud that accepts the insert and then sends the responses
+/// in `later`.
 async fn launch_at_google(token_s: u64, later: Vec<Response>) -> Result<Machine, ProviderError> {
     let token = json(200, &json!({ "access_token": "t", "expires_in": token_s }));
     let accepted = json(200, &json!({ "name": "op", "status": "RUNNING" }));
@@ -122,13 +124,13 @@ async fn google_errors_after_an_accepted_insert_are_ambiguous() {
     ];
     join_all(table.map(async |(case, token_s, later)| {
         let error = launch_at_google(token_s, later).await.unwrap_err();
-        assert_eq!(error.conclusion(), Conclusion::Ambiguous, "{case}: {error}");
+        assert_eq!(error.conclusion(), RetryAdvice::Ambiguous, "{case}: {error}");
     }))
     .await;
 }
 
 #[tokio::test]
-async fn a_failed_google_operation_is_final_only_without_an_instance() {
+async fn failed_google_operation_is_final_only_if_no_instance_exists() {
     let running = json(200, &json!({ "name": "m", "status": "RUNNING" }));
     let stockout = failed_operation("ZONE_RESOURCE_POOL_EXHAUSTED");
     let (exists, absent) = tokio::join!(
@@ -140,7 +142,7 @@ async fn a_failed_google_operation_is_final_only_without_an_instance() {
 }
 
 #[tokio::test]
-async fn a_timeout_status_is_ambiguous_at_every_cloud() {
+async fn http_408_and_499_are_ambiguous_on_aws_lambda_and_kubernetes() {
     let clock = Clock::system();
     let caller = ("test", &clock);
     let folder = tempfile::tempdir().unwrap();
@@ -165,14 +167,14 @@ async fn a_timeout_status_is_ambiguous_at_every_cloud() {
         ];
         for provider in providers {
             let error = launch(&*provider, ("us-east-1", "")).await.unwrap_err();
-            let expected = if is_ambiguous { Conclusion::Ambiguous } else { Conclusion::Final };
+            let expected = if is_ambiguous { RetryAdvice::Ambiguous } else { RetryAdvice::Final };
             assert_eq!(error.conclusion(), expected, "{status}: {error}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_docker_daemon_that_stops_after_the_create_leaves_the_launch_ambiguous() {
+async fn docker_daemon_exit_after_create_makes_launch_ambiguous() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
@@ -186,5 +188,5 @@ async fn a_docker_daemon_that_stops_after_the_create_leaves_the_launch_ambiguous
     let spec = spec("", &[("image", "i"), ("socket", socket.to_str().unwrap())]);
     let provider = DockerProvider::new(&spec, ("test", &Clock::system())).unwrap();
     let error = launch(&provider, ("", "")).await.unwrap_err();
-    assert_eq!(error.conclusion(), Conclusion::Ambiguous, "{error}");
+    assert_eq!(error.conclusion(), RetryAdvice::Ambiguous, "{error}");
 }

@@ -1,30 +1,31 @@
-//! Renting machines: what a cloud can be asked, and the clouds that can be asked it.
+//! The provider interface for launching and terminating machines, and its implementations.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | [`Provider`] (`contract.rs`) | the questions: order, get, list, terminate, instance types |
-//! | [`Order`], [`OrderSpec`] (`order.rs`) | one purchase, and the exact bytes it is asked with |
-//! | [`Machine`] (`machine.rs`), [`InstanceType`] (`instance_type.rs`) | the answers |
-//! | [`ProviderError`], [`Conclusion`] (`error.rs`) | what may be concluded from a failure |
-//! | [`labels`] | the tags that every machine carries |
-//! | [`catalogue`] | abstract instance types and their names at each cloud |
-//! | [`selection`] | in which order a pool's providers are tried |
-//! | `drift` | what a pool asks for, and which of its machines are something else |
-//! | [`registry`] | from a configured provider to one that can be called |
-//! | [`http`] | any cloud that speaks the HTTP provider protocol |
-//! | `lambda`, `aws`, `gcp` | these clouds, by their own APIs |
-//! | `static_hosts` | machines of one's own, over SSH |
-//! | `docker`, `kubernetes` | containers and Pods; `container.rs` is what they run |
-//! | `kind.rs` | every type of provider |
-//! | `cloud.rs`, `call_kind.rs` | what all of them call with: bounded in time and size, no redirects, no proxies |
-//! | `user_data` | what new machines run at their first boot |
-//! | `set_up` | which of them the leader sets up over SSH |
-//! | [`fake`] | simulated machines in this process |
-//! | [`CustomProviders`] (`custom.rs`) | those of a program that embeds the control plane, called under guard (`guarded.rs`) |
+//! | [`Provider`] (`contract.rs`) | The interface: launch, get, list, terminate, instance types |
+//! | [`Order`], [`OrderSpec`] (`order.rs`) | A launch request and its exact serialized form |
+//! | [`Machine`] (`machine.rs`), [`InstanceType`] (`instance_type.rs`) | Response types |
+//! | [`ProviderError`], [`RetryAdvice`] (`error.rs`) | Errors and whether to retry them |
+//! | [`labels`] | The tags on every machine |
+//! | [`catalogue`] | Abstract instance types and their names on each cloud |
+//! | [`selection`] | The order in which a pool's providers are tried |
+//! | `drift` | Finds machines that no longer match their pool's configuration |
+//! | [`registry`] | Builds providers from their configuration |
+//! | [`http`] | Any cloud that implements the HTTP provider protocol |
+//! | `lambda`, `aws`, `gcp` | Native cloud APIs |
+//! | `static_hosts` | Existing hosts, managed over SSH |
+//! | `docker`, `kubernetes` | Containers and Pods, with shared code in `container.rs` |
+//! | `kind.rs` | The provider types |
+//! | `cloud.rs`, `call_kind.rs` | The shared HTTP client: bounded time and size, no redirects, no proxies |
+//! | `user_data` | The script that new machines run on first boot |
+//! | `set_up` | Determines which machines the leader sets up over SSH |
+//! | [`fake`] | In-process simulated machines |
+//! | [`CustomProviders`] (`custom.rs`) | Providers from an embedding application, with panic and timeout protection (`guarded.rs`) |
 //!
-//! One `InstanceId` is one order, for ever: it is minted and logged before the provider is called, and it is
-//! the idempotency key of the call. A provider never retries by itself; whoever called decides by
-//! [`ProviderError::conclusion`], and asks again with the same key and the same bytes.
+//! Each `InstanceId` identifies exactly one launch request. It is generated and logged before the
+//! provider is called, and serves as the call's idempotency key. Providers never retry. The caller
+//! decides based on [`ProviderError::conclusion`], and retries with the same key and the same
+//! bytes.
 
 pub mod catalogue;
 pub mod fake;
@@ -71,10 +72,12 @@ pub use aws::signed_by;
 #[doc(hidden)]
 pub use cloud::observes;
 pub use contract::{CallRate, HostFault, Provider, Restart, Termination};
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released name")]
 pub use custom::{BuildOwn, OwnProviders};
 pub use custom::{CustomProviderFactory, CustomProviders};
-pub use error::{Conclusion, ProviderError};
+#[allow(deprecated, reason = "released name")]
+pub use error::Conclusion;
+pub use error::{ProviderError, RetryAdvice};
 #[doc(hidden)]
 pub use gcp::label_value;
 pub use instance_type::InstanceType;

@@ -4,51 +4,52 @@ use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 
 use super::timestamp;
 
-/// A rented machine, as its provider tells of it. Only `id` and `state` must be there.
+/// A machine as reported by its provider. Only `id` and `state` are required.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Machine {
-    /// The provider's own id (our `ProviderRef`).
+    /// The provider's ID for the machine, stored as the instance's `ProviderRef`.
     pub id: String,
-    /// The name it was ordered under.
+    /// The name from the launch request.
     #[serde(default, deserialize_with = "null_as_default")]
     pub name: String,
-    /// The `InstanceId` of the order that bought it.
+    /// The `InstanceId` of the request that launched the machine.
     #[serde(default, deserialize_with = "null_as_default")]
     pub idempotency_key: String,
-    /// The provider's own name of the type.
+    /// The provider's name for the instance type.
     #[serde(default, deserialize_with = "null_as_default")]
     pub instance_type: String,
-    /// Where it is.
+    /// The machine's region.
     #[serde(default, deserialize_with = "null_as_default")]
     pub region: String,
-    /// Where it is within the region.
+    /// The machine's zone within the region.
     #[serde(default, deserialize_with = "null_as_default")]
     pub zone: String,
-    /// Where it is in its life.
+    /// The machine's lifecycle state.
     pub state: MachineState,
-    /// Its address; none before it runs.
+    /// The machine's IP address, or `None` until it is running.
     #[serde(default)]
     pub ip: Option<String>,
-    /// Where SSH listens.
+    /// The machine's SSH port.
     #[serde(default)]
     pub ssh_port: Option<u16>,
-    /// GPUs in it.
+    /// Number of GPUs in the machine.
     #[serde(default, deserialize_with = "null_as_default")]
     pub gpu_count: u32,
-    /// The GPU's model.
+    /// The GPU model.
     #[serde(default, deserialize_with = "null_as_default")]
     pub gpu_type: String,
-    /// US dollars an hour; 0: not told.
+    /// Price in US dollars per hour, or 0 if unknown.
     #[serde(default, deserialize_with = "null_as_default")]
     pub price_per_hour: f64,
-    /// Its tags.
+    /// The machine's tags.
     #[serde(default, deserialize_with = "null_as_default")]
     pub labels: BTreeMap<String, String>,
-    /// When it was bought, in milliseconds since the Unix epoch by the provider's clock; RFC 3339 on the
-    /// wire.
+    /// Launch time by the provider's clock, in milliseconds since the Unix epoch. Serialized as
+    /// RFC 3339.
     #[serde(default, rename = "created_at", with = "timestamp::optional")]
     pub created_at_ms: Option<u64>,
-    /// When it ended, in milliseconds since the Unix epoch by the provider's clock; RFC 3339 on the wire.
+    /// Termination time by the provider's clock, in milliseconds since the Unix epoch. Serialized
+    /// as RFC 3339.
     #[serde(default, rename = "terminated_at", with = "timestamp::optional")]
     pub terminated_at_ms: Option<u64>,
 }
@@ -61,22 +62,22 @@ where
     Ok(Option::<T>::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// Where a machine is in its life.
+/// The lifecycle state of a machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MachineState {
-    /// Bought, not yet up.
+    /// The machine has been launched but is not running yet.
     Provisioning,
-    /// Up.
+    /// The machine is running.
     Running,
-    /// Given back, not yet gone.
+    /// Termination has been requested but has not completed.
     Terminating,
-    /// Gone.
+    /// The machine has been terminated.
     Terminated,
 }
 
 impl MachineState {
-    /// Whether the machine still counts as rented: not given back.
+    /// Returns whether the machine is provisioning or running.
     pub fn is_live(self) -> bool {
         match self {
             Self::Provisioning | Self::Running => true,
@@ -100,9 +101,8 @@ impl fmt::Display for MachineState {
 mod tests {
     use super::*;
 
-    /// Without it a provider that leaves out what it does not know would be called broken.
     #[test]
-    fn only_id_and_state_must_be_there() {
+    fn machine_json_requires_only_id_and_state() {
         let machine: Machine =
             serde_json::from_str(r#"{"id":"m","state":"running","zone":null,"new":1}"#).unwrap();
         assert_eq!((machine.zone.as_str(), machine.created_at_ms, machine.ip), ("", None, None));
@@ -116,9 +116,8 @@ mod tests {
         }
     }
 
-    /// Without it the times of a machine would come back changed.
     #[test]
-    fn times_travel_as_rfc_3339() {
+    fn machine_timestamps_round_trip_as_rfc_3339() {
         let text = r#"{"id":"m","state":"terminated","created_at":"2026-01-02T03:04:05.678Z"}"#;
         let machine: Machine = serde_json::from_str(text).unwrap();
         let json = serde_json::to_value(&machine).unwrap();

@@ -5,105 +5,110 @@ use serde::{Deserialize, Serialize};
 
 use super::ProviderError;
 
-/// What is to be rented, as it is written into the body of the purchase.
+/// The parameters of a machine launch, which are serialized as the request body.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderSpec {
-    /// The machine's name; ours is the `InstanceId`, so that it can be found by name too.
+    /// The machine's name. Navarch uses the `InstanceId`, so that the machine can also be found by
+    /// name.
     #[serde(default)]
     pub name: String,
-    /// The provider's own name of the type.
+    /// The provider's name for the instance type.
     pub instance_type: String,
-    /// Empty: wherever the provider likes.
+    /// The region to launch in. If empty, the provider chooses.
     #[serde(default)]
     pub region: String,
-    /// Empty: wherever in the region the provider likes.
+    /// The zone to launch in. If empty, the provider chooses one in the region.
     #[serde(default)]
     pub zone: String,
-    /// Names of SSH keys that the provider knows.
+    /// Names of SSH keys that are registered with the provider.
     #[serde(default)]
     pub ssh_keys: Vec<String>,
-    /// Tags, [`super::labels`] among them.
+    /// The machine's tags, including those in [`super::labels`].
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// What the machine runs at its first boot.
+    /// The script or cloud-config that the machine runs on first boot.
     #[serde(default)]
     pub user_data: String,
 }
 
 impl OrderSpec {
-    /// The body that the provider is asked with. Made once: it enters the log before the call, and every
-    /// later attempt sends the bytes from the log, whatever a newer version would have written.
+    /// Serializes the launch request. The body is written to the Raft log before the provider is
+    /// called, and every retry sends the logged bytes, even after an upgrade.
     pub fn request_body(&self) -> Bytes {
-        // Strings, lists and maps with string keys always serialise; the empty body of the other case is
-        // one that every provider refuses as invalid.
+        // Serializing strings, lists and string-keyed maps cannot fail. Every provider would reject
+        // the empty fallback body as invalid.
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 
-    /// The SSH key for a cloud that takes the name of one: the first of several, which other clouds of the pool may all take. A whole key
-    /// (`USER:KEY`, as Google takes it) is no name.
+    /// Returns the first SSH key name, for clouds that accept only one. Literal keys in Google
+    /// Cloud's `USER:KEY` format are skipped.
     pub(crate) fn key_name(&self) -> Option<&String> {
         self.ssh_keys.iter().find(|key| !key.contains(':'))
     }
 
-    /// Reads a body that [`OrderSpec::request_body`] made.
+    /// Parses a body produced by [`OrderSpec::request_body`].
     ///
     /// # Errors
-    ///
-    /// [`ProviderError::Invalid`] if it is not one.
+    /// Returns [`ProviderError::Invalid`] if the body is malformed.
     pub fn from_request_body(body: &[u8]) -> Result<Self, ProviderError> {
         serde_json::from_slice(body).map_err(|error| {
-            ProviderError::Invalid(format!("the request body is not an order: {error}"))
+            ProviderError::Invalid(format!(
+                "the request body is not a valid launch request: {error}"
+            ))
         })
     }
 }
 
-/// An order with what later releases say beyond an [`OrderSpec`]: left out of the body where it says nothing.
+/// An [`OrderSpec`] extended with fields from later releases. Empty extra fields are omitted from
+/// the request body.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderTerms {
     #[serde(flatten)]
     pub spec: OrderSpec,
-    /// `spot`, `reserved`, `capacity-block` or `flex`; empty: on demand.
+    /// The purchasing option: `spot`, `reserved`, `capacity-block` or `flex`. Empty means
+    /// on-demand.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub market: String,
-    /// The provider's id of a reservation that the machine is to come from.
+    /// The provider's ID for the capacity reservation to launch into.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reservation: String,
 }
 
 impl OrderTerms {
-    /// See [`OrderSpec::request_body`].
+    /// Serializes the launch request, like [`OrderSpec::request_body`].
     pub fn request_body(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
     }
 
-    /// What a body asks for.
+    /// Parses the body of a launch request.
     pub(crate) fn of(order: &Order) -> Result<Self, ProviderError> {
         serde_json::from_slice(&order.request_body).map_err(|error| {
-            ProviderError::Invalid(format!("the request body is not an order: {error}"))
+            ProviderError::Invalid(format!(
+                "the request body is not a valid launch request: {error}"
+            ))
         })
     }
 }
 
-/// One purchase, as the log holds it.
+/// A launch request, as stored in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Order {
-    /// Our `InstanceId`: the idempotency key.
+    /// The `InstanceId`, which serves as the idempotency key.
     pub instance_id: String,
-    /// The exact body, from [`OrderSpec::request_body`].
+    /// The exact request body, from [`OrderSpec::request_body`].
     pub request_body: Bytes,
 }
 
 impl Order {
-    /// An order of `spec` under `instance_id`.
+    /// Creates a launch request for `spec`, with `instance_id` as its idempotency key.
     pub fn new(instance_id: impl Into<String>, spec: &OrderSpec) -> Self {
         Self { instance_id: instance_id.into(), request_body: spec.request_body() }
     }
 
-    /// What the body asks for.
+    /// Parses the request body.
     ///
     /// # Errors
-    ///
-    /// [`ProviderError::Invalid`] if the body is not an order.
+    /// Returns [`ProviderError::Invalid`] if the body is malformed.
     pub fn spec(&self) -> Result<OrderSpec, ProviderError> {
         OrderSpec::from_request_body(&self.request_body)
     }
@@ -113,10 +118,10 @@ impl Order {
 mod tests {
     use super::*;
 
-    /// Without it a renamed or reordered field would change the bytes of orders that are under way during an
-    /// upgrade, and the provider would refuse them as another order under the same key.
+    /// A provider rejects a retry whose body differs under the same idempotency key, so the
+    /// serialization must stay stable across upgrades.
     #[test]
-    fn the_body_is_pinned_byte_for_byte() {
+    fn launch_request_body_is_stable_byte_for_byte() {
         let spec = OrderSpec {
             name: "i-1".into(),
             instance_type: "h100-8x".into(),

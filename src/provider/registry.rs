@@ -1,4 +1,4 @@
-//! From a configured provider to one that can be called. One line a kind.
+//! Builds providers from their configuration.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -15,7 +15,7 @@ use super::{
     aws::AwsProvider,
     catalogue::{ProviderKind, UnknownKind},
     docker::DockerProvider,
-    fake::{AgentBooter, CloudOptions, FakeProvider},
+    fake::{AgentLauncher, CloudOptions, FakeProvider},
     gcp::GcpProvider,
     guarded::Guarded,
     http::{HttpOptions, HttpOptionsError, HttpProvider},
@@ -25,107 +25,110 @@ use super::{
     static_hosts::StaticProvider,
 };
 
-/// The variable that holds Lambda's API key where the configuration names none.
+/// Default environment variable for the Lambda API key.
 const LAMBDA_KEY: &str = "LAMBDA_API_KEY";
 
-/// Reads a variable of the environment.
+/// A function that looks up an environment variable.
 pub type Environment = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
-/// What building a provider needs of the replica that will call it.
+/// The replica's resources and settings that are needed to build a provider.
 pub struct BuildContext {
-    /// What waits are measured by.
+    /// The clock for timeouts and delays.
     pub clock: Clock,
-    /// What simulated machines run on.
+    /// Spawns the tasks of simulated machines.
     pub spawner: Arc<dyn Spawner>,
-    /// What starts agents on simulated machines.
-    pub booter: Arc<dyn AgentBooter>,
-    /// Voters in this replica's group: simulated machines in the process are for a group of one.
+    /// Starts agents on simulated machines.
+    pub booter: Arc<dyn AgentLauncher>,
+    /// Number of voters in the group. In-process simulated machines require a single voter.
     pub voters: usize,
-    /// The replica's name, told to providers that record who called.
+    /// The replica's name, which is sent to providers for their audit logs.
     pub replica: String,
-    /// Reads a variable of this replica's environment: secrets are never part of the fleet state.
+    /// Looks up this replica's environment variables. Secrets come from there and are never stored
+    /// in the fleet state.
     pub environment: Environment,
-    /// Those of the program that this replica is part of.
+    /// The custom providers of the application that embeds this replica.
     pub own: CustomProviders,
 }
 
-/// Why a provider cannot be called. Its pools are held and say so; the rest of the fleet goes on.
+/// The reason why a provider could not be built. Its pools are blocked and report this error, while
+/// the rest of the fleet keeps operating.
 #[derive(Debug, thiserror::Error)]
 pub enum BuildError {
-    /// There is no such `type`.
+    /// The configured `type` is unknown.
     #[error("provider {provider:?}: {source}")]
     UnknownKind {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// Which type.
+        /// The error that names the unknown type.
         source: UnknownKind,
     },
-    /// The type is known, and this build has no provider of it; today each has one.
+    /// The type is known but not included in this build. All types are currently included.
     #[error("provider {provider:?}: this build has no provider of type {kind}; use http or fake")]
     NotBuilt {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// The type.
+        /// The unsupported provider type.
         kind: ProviderKind,
     },
-    /// Machines in the process with more than one voter: a failover would lose them.
+    /// In-process simulated machines are configured for a group with several voters. A failover
+    /// would lose them.
     #[error(
         "provider {provider:?}: type fake keeps its machines in the replica's own process, which works \
          for a group of one; this group has {voters} voters. Run `navarch fake-cloud` and set type http \
          with its url"
     )]
     FakeInGroup {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// How many voters there are.
+        /// Number of voters in the group.
         voters: usize,
     },
-    /// The variable that should hold the token is not set here.
+    /// The environment variable that should hold the token is not set on this replica.
     #[error(
         "provider {provider:?}: token_env names {variable:?}, which this replica's environment lacks; \
          set it and restart the replica"
     )]
     MissingVariable {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// The variable.
+        /// Name of the missing environment variable.
         variable: String,
     },
-    /// The program that this replica is part of has no such provider.
+    /// The embedding application has not registered a custom provider with this name.
     #[error(
-        "provider {provider:?} is of type custom, and the program of the leading replica {replica:?} has none by \
-         that name; run a program that does on every replica, or give the provider another type"
+        "provider {provider:?} is of type custom, but the binary of the leader {replica:?} has \
+         no provider with that name; run a binary that includes it on every replica, or change \
+         the provider's type"
     )]
     NoOwn {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// Which replica.
+        /// Name of the replica that lacks the provider.
         replica: String,
     },
-    /// The program refuses to make it.
+    /// A custom factory or a built-in provider rejected the configuration.
     #[error("provider {provider:?}: {reason}")]
     Own {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// What it said.
+        /// Why the configuration was rejected.
         reason: String,
     },
-    /// The options cannot work.
+    /// The HTTP provider's options are invalid.
     #[error("provider {provider:?}: {source}")]
     Http {
-        /// The configured name.
+        /// The provider's configured name.
         provider: String,
-        /// What is wrong.
+        /// The validation error.
         source: HttpOptionsError,
     },
 }
 
-/// Builds the provider that `spec` describes. A `fake` one with a `url` is the fake cloud at that url.
-/// Connects to nothing yet.
+/// Builds the provider that `spec` describes, without connecting to it. A `fake` provider with a
+/// `url` uses the fake cloud at that URL.
 ///
 /// # Errors
-///
-/// See [`BuildError`]; each names the provider and the remedy.
+/// Returns a [`BuildError`] that names the provider and how to fix the problem.
 pub fn build(spec: &ProviderSpec, context: &BuildContext) -> Result<Arc<dyn Provider>, BuildError> {
     let kind: AnyKind = spec
         .r#type
@@ -135,13 +138,13 @@ pub fn build(spec: &ProviderSpec, context: &BuildContext) -> Result<Arc<dyn Prov
         AnyKind::Early(ProviderKind::Http) => build_http(spec, context),
         AnyKind::Early(ProviderKind::Fake) if !spec.url.is_empty() => build_http(spec, context),
         AnyKind::Early(ProviderKind::Fake) => build_fake(spec, context),
-        AnyKind::Early(ProviderKind::Custom) => build_own(spec, context),
+        AnyKind::Early(ProviderKind::Custom) => build_custom(spec, context),
         _ => build_cloud(kind, spec, context)
             .map_err(|reason| BuildError::Own { provider: spec.name.clone(), reason }),
     }
 }
 
-/// A cloud with an API of its own.
+/// Builds a provider that uses a backend's native API.
 fn build_cloud(
     kind: AnyKind,
     spec: &ProviderSpec,
@@ -176,7 +179,7 @@ fn build_cloud(
     })
 }
 
-/// How this program calls itself to clouds.
+/// Returns the `User-Agent` value for requests to clouds.
 fn caller(replica: &str) -> String {
     format!("navarch/{} ({})", env!("CARGO_PKG_VERSION"), header_safe(replica))
 }
@@ -223,19 +226,22 @@ fn build_fake(
     )))
 }
 
-fn build_own(spec: &ProviderSpec, context: &BuildContext) -> Result<Arc<dyn Provider>, BuildError> {
+fn build_custom(
+    spec: &ProviderSpec,
+    context: &BuildContext,
+) -> Result<Arc<dyn Provider>, BuildError> {
     let provider = spec.name.clone();
     let Some(build) = context.own.get(&provider) else {
         return Err(BuildError::NoOwn { provider, replica: context.replica.clone() });
     };
-    // Somebody else's code: a panic must not end the pass that asks for it.
+    // The factory is third-party code, and its panic must not abort the calling controller.
     let built = catch_unwind(AssertUnwindSafe(|| build(spec)))
         .unwrap_or_else(|panic| Err(format!("it panicked, {}", panic_message(&*panic))));
     let built = built.map_err(|reason| BuildError::Own { provider, reason })?;
     Ok(Arc::new(Guarded { provider: built, clock: context.clock.clone() }))
 }
 
-/// A replica's name is free text; a header is not.
+/// Replaces the characters in a replica's name that are unsafe in an HTTP header.
 fn header_safe(name: &str) -> String {
     name.chars().map(|one| if one.is_ascii_graphic() { one } else { '_' }).collect()
 }
@@ -271,10 +277,8 @@ mod tests {
         }
     }
 
-    /// Without it a provider that cannot work would be found out at the first purchase, or its message
-    /// would not say what to do.
     #[tokio::test]
-    async fn what_cannot_be_called_says_why() {
+    async fn invalid_provider_config_fails_to_build_with_an_explanation() {
         let table = [
             (spec("http", "http://127.0.0.1:1/base", "TOKEN"), 3, ""),
             (spec("http", "https://cloud.example", ""), 3, ""),
@@ -286,11 +290,11 @@ mod tests {
             (spec("lambda", "", ""), 1, "lacks LAMBDA_API_KEY"),
             (spec("static", "", ""), 3, ""),
             (spec("docker", "", ""), 1, "it has no image"),
-            (spec("kubernetes", "", ""), 3, "it has no kubeconfig"),
+            (spec("kubernetes", "", ""), 3, "no kubeconfig is set"),
             (
                 spec("custom", "", ""),
                 1,
-                "program of the leading replica \"r1\" has none by that name",
+                "binary of the leader \"r1\" has no provider with that name",
             ),
             (spec("azure", "", ""), 1, r#"no provider type "azure""#),
             (spec("http", "", ""), 1, "cannot be used"),
@@ -311,14 +315,12 @@ mod tests {
         }
     }
 
-    /// Without it a provider of one's own would not be called at all, or its panic would end the purchases of all
-    /// pools and leave a machine behind that nobody looks for.
     #[tokio::test]
-    async fn an_own_provider_is_called_under_guard() {
-        struct Breaks;
+    async fn custom_provider_panics_and_timeouts_become_errors() {
+        struct FaultyProvider;
 
         #[async_trait::async_trait]
-        impl Provider for Breaks {
+        impl Provider for FaultyProvider {
             async fn order(&self, _: &Order, _: u64) -> Result<Machine, ProviderError> {
                 panic!("no luck")
             }
@@ -346,7 +348,7 @@ mod tests {
         context.own.add(
             "p",
             Arc::new(|spec| match spec.region.as_str() {
-                "" => Ok(Arc::new(Breaks)),
+                "" => Ok(Arc::new(FaultyProvider)),
                 region => Err(format!("there are no racks in {region}")),
             }),
         );

@@ -1,19 +1,20 @@
-//! In which order a pool's providers are tried. Pure functions: the counter of the weighted round lives in
-//! the log, prices and availability come from the providers.
+//! Determines the order in which a pool's providers are tried. All functions are pure: the
+//! round-robin counter is stored in the Raft log, and prices and availability come from the
+//! providers.
 
 use std::{cmp::Ordering, str::FromStr};
 
 /// How a pool chooses among its providers (`pools.<name>.strategy`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Strategy {
-    /// The lowest `priority` first.
+    /// Tries the provider with the lowest `priority` value first.
     #[default]
     Priority,
-    /// The cheapest first.
+    /// Tries the cheapest provider first.
     Cost,
-    /// Whoever says that the type is to be had first.
+    /// Tries providers that report available capacity first.
     Availability,
-    /// Turns in proportion to `weight`.
+    /// Rotates through the providers in proportion to their `weight`.
     RoundRobin,
 }
 
@@ -31,27 +32,28 @@ impl FromStr for Strategy {
     }
 }
 
-/// A pool's `strategy` that there is none of.
+/// Error returned for an unknown pool `strategy`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("there is no strategy {0:?}; use priority, cost, availability or round-robin")]
 pub struct UnknownStrategy(String);
 
-/// One place where a pool's next machine could be rented.
+/// A provider location where a pool's next machine could be launched.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Candidate {
-    /// Lower is tried first.
+    /// The candidate's priority. Lower values are tried first.
     pub priority: i32,
-    /// Share of the weighted round; 0: only when all others have failed.
+    /// The round-robin weight. A candidate with weight 0 is tried only after all others have
+    /// failed.
     pub weight: u32,
-    /// US dollars an hour, if known.
+    /// Price in US dollars per hour, if known.
     pub price_per_hour: Option<f64>,
-    /// Whether the provider says that it has one, if it says.
+    /// Whether the provider reports available capacity, or `None` if unknown.
     pub available: Option<bool>,
 }
 
-/// The indices of `candidates` in the order in which to try them: each is the fallback of the one before.
-/// Ties keep the order of the configuration. `turn` counts this pool's orders and matters to
-/// [`Strategy::RoundRobin`] alone.
+/// Returns the indices of `candidates` in the order in which to try them. Ties keep the configured
+/// order. `turn` is the number of the pool's launch requests so far, and is used only by
+/// [`Strategy::RoundRobin`].
 pub fn rank(strategy: Strategy, candidates: &[Candidate], turn: u64) -> Vec<usize> {
     let mut order: Vec<usize> = (0..candidates.len()).collect();
     match strategy {
@@ -76,7 +78,7 @@ pub fn rank(strategy: Strategy, candidates: &[Candidate], turn: u64) -> Vec<usiz
     order
 }
 
-/// Cheapest first; an unknown price after every known one.
+/// Orders candidates from cheapest to most expensive, with unknown prices last.
 fn by_price(left: &Candidate, right: &Candidate) -> Ordering {
     match (left.price_per_hour, right.price_per_hour) {
         (Some(left), Some(right)) => left.total_cmp(&right),
@@ -86,7 +88,7 @@ fn by_price(left: &Candidate, right: &Candidate) -> Ordering {
     }
 }
 
-/// Silence is worth trying before a plain no.
+/// Ranks unknown availability ahead of a reported lack of capacity.
 fn availability_rank(available: Option<bool>) -> u8 {
     match available {
         Some(true) => 0,
@@ -95,9 +97,10 @@ fn availability_rank(available: Option<bool>) -> u8 {
     }
 }
 
-/// Who holds `turn` of the weighted round. Turns are interleaved, not handed out in blocks: at each turn
-/// every candidate gains its weight and the richest one pays the sum of all, so that weights 2 and 1 give
-/// A B A, not A A B. Stateless: the round is replayed from its start, at most 10,000 steps.
+/// Returns the candidate for `turn` under smooth weighted round-robin. On each turn, every
+/// candidate gains its weight in credit, and the one with the most is chosen and loses the total
+/// weight. Weights 2 and 1 therefore yield A B A instead of A A B. The function is stateless and
+/// replays the round from its start, in at most 10,000 steps.
 fn holder_of_turn(candidates: &[Candidate], turn: u64) -> Option<usize> {
     const LONGEST_ROUND: u64 = 10_000;
     let total: u64 = candidates.iter().map(|one| u64::from(one.weight)).sum();
@@ -113,7 +116,8 @@ fn holder_of_turn(candidates: &[Candidate], turn: u64) -> Option<usize> {
         for (credit, candidate) in credit.iter_mut().zip(candidates) {
             *credit += i128::from(candidate.weight);
         }
-        // The first of equals: `max_by_key` alone would take the last.
+        // Iterate in reverse so that ties go to the first candidate, because `max_by_key` returns
+        // the last maximum.
         let richest = (0..credit.len()).rev().max_by_key(|&index| credit[index])?;
         credit[richest] -= i128::from(total);
         holder = Some(richest);
@@ -141,9 +145,8 @@ mod tests {
         Candidate { priority, weight: 1, price_per_hour: price, available }
     }
 
-    /// Without it a pool would rent from the wrong cloud first.
     #[test]
-    fn each_strategy_ranks_by_its_own_measure() {
+    fn strategies_rank_by_priority_price_availability_or_turn() {
         let candidates = [
             candidate(3, Some(2.0), Some(false)),
             candidate(1, None, None),
@@ -161,9 +164,8 @@ mod tests {
         }
     }
 
-    /// Without it weights would come in blocks, and a burst of orders would all go to one cloud.
     #[test]
-    fn turns_are_interleaved_and_weight_zero_comes_last() {
+    fn round_robin_interleaves_providers_and_ranks_weight_zero_last() {
         let weighted = |weight| Candidate { weight, ..Candidate::default() };
         let candidates = [weighted(0), weighted(2), weighted(1)];
         let firsts: Vec<usize> =
@@ -173,9 +175,8 @@ mod tests {
     }
 
     proptest! {
-        /// Without it a round could starve a provider, or a candidate could be lost from the fallbacks.
         #[test]
-        fn a_round_gives_each_its_weight(weights in proptest::collection::vec(0_u32..9, 1..6)) {
+        fn round_robin_picks_each_provider_in_proportion_to_its_weight(weights in proptest::collection::vec(0_u32..9, 1..6)) {
             let candidates: Vec<Candidate> = weights
                 .iter()
                 .map(|&weight| Candidate { weight, ..Candidate::default() })

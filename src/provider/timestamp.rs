@@ -1,15 +1,16 @@
-//! Times on the wire: RFC 3339 outside, milliseconds since the Unix epoch inside.
+//! Converts between RFC 3339 timestamps on the wire and milliseconds since the Unix epoch.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serializer, de::Error as _};
 
-/// Whole milliseconds; durations of half a billion years and more are cut.
+/// Converts a duration to whole milliseconds, saturating at `u64::MAX`.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// RFC 3339 with milliseconds, in UTC; times after the year 9999 are written as its last moment.
+/// Formats a time as RFC 3339 in UTC with milliseconds. Later times are clamped to the end of the
+/// year 9999.
 pub fn format_ms(at_ms: u64) -> String {
     let at = i64::try_from(at_ms)
         .ok()
@@ -18,17 +19,18 @@ pub fn format_ms(at_ms: u64) -> String {
     format!("{at:.3}")
 }
 
-/// Milliseconds since the Unix epoch; times before it are 0.
+/// Parses an RFC 3339 time into milliseconds since the Unix epoch. Earlier times yield 0.
 pub(crate) fn parse_ms(text: &str) -> Result<u64, jiff::Error> {
     let at: jiff::Timestamp = text.parse()?;
     Ok(u64::try_from(at.as_millisecond()).unwrap_or(0))
 }
 
-/// For `#[serde(with = "...")]` on an `Option<u64>`: RFC 3339, or null; empty text reads as null.
+/// Serde adapter that represents an `Option<u64>` time as RFC 3339 or null. An empty string is read
+/// as null.
 pub(crate) mod optional {
     use super::*;
 
-    #[allow(clippy::ref_option, reason = "the signature that serde's `with` asks for")]
+    #[allow(clippy::ref_option, reason = "serde's `with` requires this signature")]
     pub(crate) fn serialize<S: Serializer>(
         at_ms: &Option<u64>,
         serializer: S,
@@ -51,15 +53,12 @@ pub(crate) mod optional {
     }
 }
 
-/// For `#[serde(with = "...")]` on a `u64`.
+/// Serde adapter that represents a `u64` time as RFC 3339.
 #[doc(hidden)]
 pub mod required {
     use super::*;
 
-    #[allow(
-        clippy::trivially_copy_pass_by_ref,
-        reason = "the signature that serde's `with` asks for"
-    )]
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's `with` requires this signature")]
     pub fn serialize<S: Serializer>(at_ms: &u64, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&format_ms(*at_ms))
     }

@@ -1,4 +1,5 @@
-//! What a new machine runs at its first boot: what starts the agent, as a cloud-config or a script, or the pool's own text.
+//! Builds the user data for a new machine: a cloud-config or script that starts the agent, or the
+//! pool's custom text.
 
 use std::{borrow::Cow, fmt::Write as _, sync::Arc};
 
@@ -8,33 +9,35 @@ use serde_json::json;
 use super::{catalogue::ProviderKind, container, kind::AnyKind, set_up::set_up, static_hosts};
 use crate::join_key::PLACEHOLDER;
 
-/// The agent's unit, as the package brings it; its comments stay at home, since clouds take few bytes.
+/// The agent's systemd unit, as shipped in the package. Its comments are stripped before use,
+/// because clouds limit the size of user data.
 const UNIT: &str = include_str!("../../deploy/systemd/navarch-agent.service");
 const INSTALL: &str = include_str!("install_agent.sh");
 pub(super) const INSTALL_PATH: &str = "/etc/navarch/install-agent";
 
-/// Where machines find this group.
+/// The information that a new machine needs to connect to the group.
 #[derive(Clone)]
 pub struct GroupAddress {
-    /// Of the replicas, as clients reach them.
+    /// Returns the replicas' client addresses.
     pub servers: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
-    /// The authority of their certificates, if it is not a public one.
+    /// The CA certificate that signed the replicas' certificates. Empty for a public CA.
     pub ca: Arc<str>,
 }
 
-/// How the machines of a pool get their agents.
+/// How the agent is installed on a pool's machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delivery {
-    /// By a cloud-config of ours.
+    /// Navarch generates user data that installs the agent.
     Agent,
-    /// By the pool's own text.
-    Own,
-    /// Their image starts one, or somebody does over SSH.
+    /// The pool's custom `user_data` starts the agent.
+    Custom,
+    /// No user data is sent. The agent is started by the machine image or over SSH.
     None,
 }
 
 impl Delivery {
-    /// As the pool says; else clouds with APIs of their own get a cloud-config, and adapters what they always got.
+    /// Returns the pool's configured delivery method. By default, native providers get generated
+    /// user data unless the pool has SSH setup commands, and all other providers get none.
     pub fn of(pool: &PoolSpec, provider: &ProviderSpec) -> Self {
         let is_cloud = match provider.r#type.parse() {
             Ok(AnyKind::Early(kind)) => {
@@ -44,24 +47,25 @@ impl Delivery {
             Err(_) => false,
         };
         match pool.agent_delivery.as_str() {
-            _ if !pool.user_data.is_empty() => Self::Own,
+            _ if !pool.user_data.is_empty() => Self::Custom,
             "agent" => Self::Agent,
             "" if is_cloud && set_up(pool).is_none() => Self::Agent,
             _ => Self::None,
         }
     }
 
-    /// Whether the machines bring a proof that they were bought: then nothing else admits them.
-    pub fn proves(self, pool: &PoolSpec) -> bool {
+    /// Returns whether the pool's machines receive a join credential. If so, they can register only
+    /// with that credential.
+    pub fn has_join_credential(self, pool: &PoolSpec) -> bool {
         match self {
             Self::Agent => true,
-            Self::Own => pool.user_data.contains(PLACEHOLDER),
+            Self::Custom => pool.user_data.contains(PLACEHOLDER),
             Self::None => false,
         }
     }
 }
 
-/// What the machine of the order `instance_id` runs.
+/// Returns the user data for the machine with the given `instance_id`.
 pub fn compose(
     pool: &PoolSpec,
     provider: &ProviderSpec,
@@ -69,12 +73,13 @@ pub fn compose(
     group: &GroupAddress,
 ) -> String {
     let servers = (group.servers)();
-    // On EC2 a machine can read the id by which we know it; elsewhere that is its name, which we give it.
+    // On EC2, the agent reads its node ID from the metadata service. Elsewhere, the node ID is the
+    // machine's name, which is the instance ID.
     let is_aws = provider.r#type == ProviderKind::Aws.name();
     let node_id = if is_aws { "auto" } else { instance_id };
     match Delivery::of(pool, provider) {
         Delivery::None => String::new(),
-        Delivery::Own => {
+        Delivery::Custom => {
             let values = [
                 ("${NAVARCH_SERVER}", servers.join(",")),
                 ("${NAVARCH_NODE_ID}", node_id.to_owned()),
@@ -82,7 +87,9 @@ pub fn compose(
                 ("${NAVARCH_PROVIDER}", provider.name.clone()),
             ];
             let text = pool.user_data.clone();
-            values.into_iter().fold(text, |text, (place, value)| text.replace(place, &value))
+            values
+                .into_iter()
+                .fold(text, |text, (placeholder, value)| text.replace(placeholder, &value))
         }
         Delivery::Agent => {
             let notices = match provider.r#type.as_str() {
@@ -102,10 +109,10 @@ pub fn compose(
     }
 }
 
-/// A file of the machine: its path, its permissions, and what is in it.
+/// A file to create on the machine: path, permissions and content.
 pub(super) type File<'a> = (&'static str, &'static str, Cow<'a, str>);
 
-/// Those that the agent needs. The last one starts it.
+/// Returns the files that the agent needs. The last one is the script that installs and starts it.
 fn files<'a>(
     servers: &[String],
     node_id: &str,
@@ -136,7 +143,8 @@ fn files<'a>(
     files
 }
 
-/// JSON is YAML, and needs no care with what people named.
+/// Renders the files as a cloud-config. It is written as JSON, which is valid YAML and escapes
+/// user-provided names safely.
 fn cloud_config(files: &[File<'_>]) -> String {
     let file = |(path, mode, content): &File<'_>| json!({ "path": path, "permissions": mode, "content": content });
     let files: Vec<_> = files.iter().map(file).collect();
@@ -161,9 +169,8 @@ mod tests {
         GroupAddress { servers: Arc::new(servers), ca: "PEM\n".into() }
     }
 
-    /// Without it a rented machine would boot without an agent, or an adapter's machines get a second one.
     #[test]
-    fn clouds_deliver_the_agent() {
+    fn agent_delivery_depends_on_pool_settings_and_provider_type() {
         let plain = PoolSpec::default();
         let own = PoolSpec { user_data: "id=${NAVARCH_NODE_ID}".into(), ..PoolSpec::default() };
         let none = PoolSpec { agent_delivery: "none".into(), ..PoolSpec::default() };
@@ -173,11 +180,14 @@ mod tests {
             (&plain, "http", Delivery::None),
             (&wanted, "http", Delivery::Agent),
             (&none, "aws", Delivery::None),
-            (&own, "lambda", Delivery::Own),
+            (&own, "lambda", Delivery::Custom),
         ] {
             assert_eq!(Delivery::of(pool, &provider(kind)), delivery, "{kind}");
         }
-        assert!(Delivery::Agent.proves(&plain) && !Delivery::Own.proves(&own));
+        assert!(
+            Delivery::Agent.has_join_credential(&plain)
+                && !Delivery::Custom.has_join_credential(&own)
+        );
         assert_eq!(compose(&own, &provider("lambda"), "i-1", &group()), "id=i-1");
         assert_eq!(compose(&own, &provider("aws"), "i-1", &group()), "id=auto");
         for (kind, begins) in [("static", "#!/bin/sh"), ("docker", "{"), ("kubernetes", "{")] {
@@ -186,9 +196,8 @@ mod tests {
         }
     }
 
-    /// Without it the agent would not find the group, or EC2 refuse the order for its length.
     #[test]
-    fn the_cloud_config_is_whole_and_short() {
+    fn cloud_config_has_agent_settings_and_fits_the_ec2_size_limit() {
         let text = compose(&PoolSpec::default(), &provider("aws"), "i-1", &group());
         assert!(text.len() < 12_000, "{}", text.len());
         let config: serde_json::Value =

@@ -1,23 +1,28 @@
-//! Interprets the messages of DCGM's health watches. DCGM also reports "Failure" for an application's error and for a link that
-//! was never connected, so the message decides and the result alone does not.
+//! Classifies the messages of DCGM's health watches. DCGM also reports "Failure" for application
+//! errors and for links that were never connected, so classification uses the message text as well
+//! as the result.
 //!
-//! Sources: NVIDIA/DCGM 3.3.1 to 4.6.0. `dcgmlib/dcgm_errors.h` has the messages, `modules/health/DcgmHealthWatch.cpp` decides
-//! when each is used, and `dcgmi/Health.cpp` joins and wraps them.
+//! Sources: NVIDIA/DCGM 3.3.1 to 4.6.0. `dcgmlib/dcgm_errors.h` has the messages,
+//! `modules/health/DcgmHealthWatch.cpp` decides when each is used, and `dcgmi/Health.cpp` joins and
+//! wraps them.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
 
-/// The metric with DCGM's own result. Agents of 0.2.0 do not set it.
+/// Name of the event metric that holds DCGM's unmodified result. Agents of 0.2.0 do not set it.
 const RESULT: &str = "dcgm_result";
-/// The metric that policies act on: `failure` only for a recognized hardware failure, otherwise `warning`.
+/// The metric that policies act on: `failure` only for a recognized hardware failure, otherwise
+/// `warning`.
 const HEALTH: &str = "dcgm_health";
-/// Limits the work that one event of a 0.2.0 agent causes on a replica. DCGM lists at most nine XIDs for one system.
+/// Maximum number of events that a replica derives from one event of a 0.2.0 agent. DCGM lists at
+/// most nine XIDs per system.
 const MAX_UPGRADED: usize = 16;
 /// Agents truncate messages to this many bytes.
 const MAX_MESSAGE: usize = 4 << 10;
 
-/// The first words of DCGM's messages. In these patterns, `#` matches a number and `*` matches any word.
+/// The first words of DCGM's messages. In these patterns, `#` matches a number and `*` matches any
+/// word.
 const OPENINGS: [&str; 11] = [
     "Detected",
     "GPU #",
@@ -57,7 +62,7 @@ const FAILURE_PHRASES: [&str; 13] = [
     "Fabric State is Failed",
 ];
 
-/// What a message means.
+/// The classification of a DCGM message.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Problem {
     /// A failure for which the driver requests a reboot.
@@ -72,7 +77,7 @@ pub enum Problem {
     Warning,
 }
 
-/// One problem of one GPU.
+/// A problem that DCGM reports for one GPU.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Incident {
     pub gpu: i32,
@@ -111,8 +116,9 @@ impl Incident {
         others.chain(down).collect()
     }
 
-    /// Returns the event, without a time. Replicas of 0.2.0 take a node out of service only for `dcgm_health: failure` or a
-    /// fatal XID, so they reach the same decision as later ones.
+    /// Converts the incident to a health event without a timestamp. Replicas of 0.2.0 take a node
+    /// out of service only for `dcgm_health: failure` or a fatal XID, so they reach the same
+    /// decision as newer replicas.
     pub fn event(&self) -> HealthEvent {
         let (mut kind, mut system) = kind_of(&self.system);
         let mut message = format!("DCGM: {}: {}", self.system, self.text);
@@ -143,9 +149,9 @@ impl Incident {
     }
 }
 
-/// Converts the DCGM event of a 0.2.0 agent, which holds the raw text of a whole system, into the events of a current agent.
-/// Returns `None` for any other event. A link that is down is only a warning here, because that agent does not know whether
-/// the link was ever up.
+/// Converts the DCGM event of a 0.2.0 agent, which holds the raw text of a whole system, into the
+/// events of a current agent. Returns `None` for any other event. A link that is down is only a
+/// warning here, because that agent does not know whether the link was ever up.
 pub fn upgrade_dcgm_event(event: &HealthEvent) -> Option<Vec<HealthEvent>> {
     let result = event.metrics.get(HEALTH).filter(|_| !event.metrics.contains_key(RESULT))?;
     let message = &event.message[..event.message.floor_char_boundary(MAX_MESSAGE)];
@@ -167,14 +173,15 @@ pub fn list(links: &BTreeSet<u32>) -> String {
     links.iter().map(u32::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns `None` for a message that is not about the health of this machine.
+/// Classifies a DCGM message. Returns `None` if the message is not about this machine's health.
 fn classify(message: &str, is_failure: bool) -> Option<Problem> {
     let words: Vec<&str> = words(message).into_iter().map(|(_, word)| word).collect();
     let find = |pattern: &str| {
         (0..words.len()).find(|&at| starts_with(&words[at..], pattern, str::eq_ignore_ascii_case))
     };
     let has = |pattern: &str| find(pattern).is_some();
-    // DCGM 4.4.1 passes a string where its format expects the XID, and so prints an arbitrary large number.
+    // DCGM 4.4.1 passes a string where its format expects the XID, and so prints an arbitrary large
+    // number.
     let number = |pattern: &str| words[find(pattern)? + 1].parse::<u16>().ok().map(u32::from);
     let by_phrase = || XID_PHRASES.iter().find(|(phrase, _)| has(phrase)).map(|(_, code)| *code);
     if let Some(code) = number("XID #").or_else(by_phrase) {
@@ -196,8 +203,8 @@ fn classify(message: &str, is_failure: bool) -> Option<Problem> {
     })
 }
 
-/// Splits a system's text into its messages. `dcgmi` joins them with a comma, but drops a comma or a period at which it wraps
-/// a line, so the known openings also start a message.
+/// Splits a system's text into its messages. `dcgmi` joins them with a comma, but drops a comma or
+/// a period at which it wraps a line, so the known openings also start a message.
 fn split(text: &str) -> Vec<&str> {
     let (offsets, words): (Vec<usize>, Vec<&str>) = words(text).into_iter().unzip();
     let (mut messages, mut start) = (Vec::new(), 0);

@@ -8,7 +8,8 @@ use super::{
 const CONSULT: &str = "Please consult the documentation for details of this XID.";
 const DIAGNOSE: &str = "Run a field diagnostic on the GPU.";
 
-/// Messages in the formats of DCGM 3.3 to 4.6, and what each means in a system whose result is "Failure".
+/// Messages in the formats of DCGM 3.3 to 4.6, and what each means in a system whose result is
+/// "Failure".
 fn samples() -> Vec<(String, Problem)> {
     let with_xid = [
         (format!("Detected XID 94 for GPU 2 {CONSULT}"), 94),
@@ -56,7 +57,7 @@ fn problems(result: &str, text: &str) -> BTreeSet<Problem> {
 }
 
 #[test]
-fn each_message_has_its_meaning() {
+fn dcgm_messages_are_classified_correctly() {
     for (text, problem) in samples() {
         assert_eq!(problems("failure", &text), [problem].into(), "{text}");
     }
@@ -66,7 +67,7 @@ fn each_message_has_its_meaning() {
 }
 
 #[test]
-fn no_message_hides_another_however_they_are_joined() {
+fn joined_dcgm_messages_are_classified_separately() {
     for (first, one) in samples() {
         for (second, other) in samples() {
             // A line break in `dcgmi` replaces the period or the comma with a space.
@@ -103,7 +104,11 @@ fn only_hardware_failures_set_dcgm_health_to_failure() {
             Xid(_) => None,
         };
         assert_eq!(event.metrics.get(HEALTH).map(String::as_str), expected, "{text}");
-        assert_eq!(upgrade_dcgm_event(&event), None, "a replica leaves it as it is: {text}");
+        assert_eq!(
+            upgrade_dcgm_event(&event),
+            None,
+            "a current event must not be upgraded: {text}"
+        );
     }
 }
 

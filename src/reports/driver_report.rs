@@ -1,11 +1,13 @@
-//! The state of the GPU driver in the details of check results. Only a replica knows whether the machine should have GPUs, so the
-//! agent reports the state and the replica judges it. Replicas of earlier releases ignore the details.
+//! Encodes the GPU driver's state in the details of check results. Only a replica knows whether the
+//! machine should have GPUs, so the agent reports the state and the replica evaluates it. Replicas
+//! of earlier releases ignore the details.
 
 use std::{collections::HashMap, time::Duration};
 
 use navarch_proto::api::HealthCheckResult;
 
-/// How long a driver may take to start: after a boot, in a check of the GPUs, and before a repair begins for it.
+/// Time that the GPU driver is given to start. It applies after a boot, during a GPU check, and
+/// before a missing driver triggers a repair.
 pub const DRIVER_GRACE: Duration = Duration::from_secs(600);
 
 const STATE: &str = "gpu_driver";
@@ -13,22 +15,22 @@ const REASON: &str = "gpu_driver_error";
 const EXPECTED: &str = "expected_gpus";
 const BOOTING: &str = "booting";
 
-/// What an agent reports about its GPU driver.
+/// The GPU driver's state as reported by an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DriverReport {
     Running,
     Down(DriverDown),
 }
 
-/// A driver that is not running.
+/// Details of a GPU driver that is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DriverDown {
     pub reason: String,
-    /// Whether its library is present.
+    /// Whether the driver's library is present.
     pub is_installed: bool,
     /// Whether the machine booted less than [`DRIVER_GRACE`] ago.
     pub is_booting: bool,
-    /// How many GPUs the agent itself expects; 0 if it does not know.
+    /// Number of GPUs that the agent expects, or 0 if unknown.
     pub expected_gpus: usize,
 }
 
@@ -47,7 +49,8 @@ impl DriverReport {
         details.map(|(key, value)| (key.to_owned(), value)).into()
     }
 
-    /// Reads the details of a result; none for other checks, and for agents that do not report the driver's state.
+    /// Parses the driver state from a check result. Returns `None` for other checks and for agents
+    /// that do not report the driver state.
     pub fn of(result: &HealthCheckResult) -> Option<Self> {
         let detail = |key: &str| result.details.get(key).map_or("", String::as_str);
         let is_installed = match detail(STATE) {

@@ -2,27 +2,28 @@ use navarch_proto::fleet::{Autoscaling, autoscaling::Strategy};
 
 use super::{Decision, Needs, PoolView, decide};
 
-/// Says how many machines a pool should have: a pure function of a [`PoolView`].
+/// Computes a pool's target size as a pure function of a [`PoolView`].
 ///
-/// The strategies that a configuration can name are autoscalers, and so is whatever a program that embeds the
-/// control plane brings along. It is asked on the leader at each pass, and again wherever somebody asks why the
-/// pool has its size, so the same view must give the same decision, and at once: no clock, no random draw, no memory, no waiting. What it
-/// may go by is in the view; figures from elsewhere come as those of a metrics source.
+/// Both the built-in strategies and custom autoscalers implement this trait. The leader calls it on
+/// every pass, and again to explain a pool's size. It must therefore be deterministic and return
+/// immediately, without clocks, randomness, internal state or blocking. External metrics reach the
+/// view through a metrics source.
 ///
-/// Nobody's decision goes past the pool's limits, an operator's hold or a pause; a cooldown lets nothing but
-/// repairs pass.
+/// No decision overrides the pool's limits, an operator's hold or a pause. During a cooldown, only
+/// repairs are applied.
 pub trait Autoscaler: Send + Sync {
-    /// Its name in reasons. One that a program brings along begins with `x-`.
+    /// Returns the name that appears in decision reasons. A custom autoscaler's name starts with
+    /// `x-`.
     fn name(&self) -> &str;
 
-    /// The figures that it goes by; only those are gathered.
+    /// Returns the metrics that the autoscaler requires. Only these are collected.
     fn needs(&self) -> Needs;
 
-    /// What it recommends.
+    /// Returns the recommended target for the pool.
     fn decide(&self, view: &PoolView) -> Decision;
 }
 
-/// The strategy that a pool is configured with. Without one its target stays within the limits.
+/// Runs a pool's configured strategy. Without a strategy, the target is only clamped to the limits.
 impl Autoscaler for Option<Autoscaling> {
     fn name(&self) -> &str {
         match self.as_ref().and_then(|autoscaling| autoscaling.strategy.as_ref()) {

@@ -9,61 +9,76 @@ use navarch_host::panic_message;
 use navarch_proto::fleet::PoolSpec;
 
 use super::{
-    Autoscaler, CustomNameError, Decision, Gates, Needs, PoolView, check_own_name,
-    custom_name::own_name_of, plan_target,
+    Autoscaler, CustomNameError, Decision, Needs, PoolView, ScalingHolds, check_custom_name,
+    custom_name::custom_name_of, plan_target,
 };
 
-/// Which autoscaler each pool goes by: the configured strategy, unless the program that embeds the control plane
-/// brought its own along for that pool.
+/// Selects each pool's autoscaler: a custom one if the embedding application registered one, and
+/// otherwise the configured strategy.
 #[derive(Clone, Default)]
-pub struct Autoscalers(Arc<BTreeMap<String, Own>>);
+pub struct Autoscalers(Arc<BTreeMap<String, CustomAutoscaler>>);
 
 impl Autoscalers {
-    /// Those of the program, by the pool whose configured strategy each takes the place of.
+    /// Creates the registry from custom autoscalers keyed by pool name. Each replaces its pool's
+    /// configured strategy.
     ///
     /// # Errors
     ///
-    /// If a name cannot be one of a program's own.
-    pub fn new(own: BTreeMap<String, Arc<dyn Autoscaler>>) -> Result<Self, CustomNameError> {
-        let own = own.into_iter().map(|(pool, autoscaler)| Ok((pool, Own::new(autoscaler)?)));
-        Ok(Self(Arc::new(own.collect::<Result<_, _>>()?)))
+    /// Returns an error if an autoscaler's name is not a valid custom name.
+    pub fn new(custom: BTreeMap<String, Arc<dyn Autoscaler>>) -> Result<Self, CustomNameError> {
+        let custom = custom
+            .into_iter()
+            .map(|(pool, autoscaler)| Ok((pool, CustomAutoscaler::new(autoscaler)?)));
+        Ok(Self(Arc::new(custom.collect::<Result<_, _>>()?)))
     }
 
-    /// The figures that the pool's autoscaler goes by.
+    /// Returns the metrics that the pool's autoscaler requires.
     pub fn needs(&self, pool: &PoolSpec) -> Needs {
         self.of(pool).needs()
     }
 
-    /// The target that the pool should have now. Where it was the program's own autoscaler that was asked, the
-    /// reason begins with its name.
-    pub fn plan(&self, pool: &PoolSpec, view: &PoolView, gates: Gates) -> Decision {
-        let mut decision = plan_target(self.of(pool), view, gates);
-        if let Some(name) = self.own_name(&pool.name) {
+    /// Returns the pool's next target. For a custom autoscaler, the reason is prefixed with its
+    /// name.
+    pub fn plan(&self, pool: &PoolSpec, view: &PoolView, holds: ScalingHolds) -> Decision {
+        let mut decision = plan_target(self.of(pool), view, holds);
+        if let Some(name) = self.custom_name(&pool.name) {
             decision.reason = format!("{name}: {}", decision.reason);
         }
         decision
     }
 
-    /// Whether nobody makes decisions for the pool, so that only its limits hold.
-    pub fn know_limits_alone(&self, pool: &PoolSpec) -> bool {
+    /// Returns whether the pool has no autoscaler, so that only its limits apply.
+    pub fn has_only_limits(&self, pool: &PoolSpec) -> bool {
         let strategy =
             pool.autoscaling.as_ref().and_then(|autoscaling| autoscaling.strategy.as_ref());
         strategy.is_none() && !self.0.contains_key(&pool.name)
     }
 
-    /// Who makes decisions for the pool, if it is one of the program's own.
-    pub fn own_name(&self, pool: &str) -> Option<&str> {
-        self.0.get(pool).map(|own| own.name.as_str())
+    /// Returns the name of the pool's custom autoscaler, if it has one.
+    pub fn custom_name(&self, pool: &str) -> Option<&str> {
+        self.0.get(pool).map(|custom| custom.name.as_str())
     }
 
-    /// Whose own autoscaler made the decision with that reason, if it was one.
+    /// The old name of [`Autoscalers::has_only_limits`].
+    #[deprecated(since = "0.3.0", note = "renamed to `has_only_limits`")]
+    pub fn know_limits_alone(&self, pool: &PoolSpec) -> bool {
+        self.has_only_limits(pool)
+    }
+
+    /// The old name of [`Autoscalers::custom_name`].
+    #[deprecated(since = "0.3.0", note = "renamed to `custom_name`")]
+    pub fn own_name(&self, pool: &str) -> Option<&str> {
+        self.custom_name(pool)
+    }
+
+    /// Returns the name of the custom autoscaler that produced `reason`, if any.
     pub fn author(reason: &str) -> Option<&str> {
-        own_name_of(reason)
+        custom_name_of(reason)
     }
 
     fn of<'a>(&'a self, pool: &'a PoolSpec) -> &'a dyn Autoscaler {
         match self.0.get(&pool.name) {
-            Some(own) => own,
+            Some(custom) => custom,
             None => &pool.autoscaling,
         }
     }
@@ -71,27 +86,27 @@ impl Autoscalers {
 
 impl fmt::Debug for Autoscalers {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let named = self.0.iter().map(|(pool, own)| (pool, &own.name));
+        let named = self.0.iter().map(|(pool, custom)| (pool, &custom.name));
         formatter.debug_map().entries(named).finish()
     }
 }
 
-/// Somebody else's autoscaler, of whom nothing is taken for granted: it may panic, or claim what it may not.
-struct Own {
+/// Wraps a custom autoscaler to catch its panics and validate its decisions.
+struct CustomAutoscaler {
     name: String,
     needs: Needs,
     autoscaler: Arc<dyn Autoscaler>,
 }
 
-impl Own {
+impl CustomAutoscaler {
     fn new(autoscaler: Arc<dyn Autoscaler>) -> Result<Self, CustomNameError> {
         let (name, needs) = (autoscaler.name().to_owned(), autoscaler.needs());
-        check_own_name("autoscaler", &name)?;
+        check_custom_name("autoscaler", &name)?;
         Ok(Self { name, needs, autoscaler })
     }
 }
 
-impl Autoscaler for Own {
+impl Autoscaler for CustomAutoscaler {
     fn name(&self) -> &str {
         &self.name
     }

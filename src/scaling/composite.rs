@@ -5,20 +5,20 @@ use super::{
     view::PoolView,
 };
 
-/// The largest, the smallest or the average (rounded down) of what the members want. A member
-/// without data abstains; if all do, the pool holds. The limits of a schedule among the members
-/// bind that member alone.
+/// Returns the maximum, minimum or average (rounded down) of the member strategies' targets.
+/// Members without data are ignored, and if none has data the target is kept. A scheduled member's
+/// limits apply only to that member.
 pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     let members = composite.autoscalers.iter().map(|member| super::decide(member, view));
-    let (votes, silent): (Vec<Decision>, Vec<Decision>) =
+    let (votes, without_data): (Vec<Decision>, Vec<Decision>) =
         members.partition(|vote| vote.cause != Cause::NoData);
-    let asked = composite.autoscalers.len();
+    let member_count = composite.autoscalers.len();
     if votes.is_empty() {
-        let missing: Vec<&str> = silent.iter().map(Decision::missing).collect();
+        let missing: Vec<&str> = without_data.iter().map(Decision::missing).collect();
         let missing = missing.join("; ");
         return Decision::no_data(
             view,
-            &format!("none of {asked} strategies has data [{missing}]"),
+            &format!("none of {member_count} strategies has data [{missing}]"),
         );
     }
     let targets = votes.iter().map(|vote| vote.target);
@@ -32,20 +32,21 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         mode @ ("min" | "avg") => mode,
         _ => "max",
     };
-    let abstained = match asked - votes.len() {
+    let abstained = match member_count - votes.len() {
         0 => String::new(),
         count => format!(", {count} without data"),
     };
     let reasons: Vec<&str> = votes.iter().map(|vote| vote.reason.as_str()).collect();
-    let figures = format!("{mode} of [{}]{abstained}", reasons.join("; "));
-    let mut decision = Decision::demand(view, wanted, &figures);
+    let metrics = format!("{mode} of [{}]{abstained}", reasons.join("; "));
+    let mut decision = Decision::demand(view, wanted, &metrics);
     if decision.cause == Cause::Demand && !votes.iter().any(Decision::starts_cooldown) {
         decision.cause = strongest(&votes);
     }
     decision
 }
 
-/// Without demand in any vote, a change is a repair or the limits' doing.
+/// Returns the cause of a change that no member attributes to demand: a repair if any member wants
+/// one, and otherwise the limits.
 fn strongest(votes: &[Decision]) -> Cause {
     match votes.iter().any(|vote| vote.cause == Cause::Repair) {
         true => Cause::Repair,
@@ -89,14 +90,13 @@ mod tests {
         }
     }
 
-    /// Without it a mode could pick the wrong vote, or average up.
     #[test]
-    fn modes() {
+    fn composite_takes_max_min_or_floor_average_of_members_with_data() {
         let members = vec![queue(10), queue(5), reactive()];
         for (mode, depth, utilization, expected, cause) in [
-            ("max", Some(60), Some(90.0), 12, Cause::Demand), // 6, 12, 5
+            ("max", Some(60), Some(90.0), 12, Cause::Demand), // The members want 6, 12 and 5.
             ("min", Some(60), Some(90.0), 5, Cause::Demand),
-            ("avg", Some(60), Some(90.0), 7, Cause::Demand), // 23 / 3
+            ("avg", Some(60), Some(90.0), 7, Cause::Demand), // 23 / 3 rounds down to 7.
             ("", Some(60), Some(90.0), 12, Cause::Demand),
             ("max", None, Some(90.0), 5, Cause::Demand),
             ("min", Some(60), None, 6, Cause::Demand),
@@ -117,9 +117,8 @@ mod tests {
         assert_eq!((none.target, none.cause), (4, Cause::NoData));
     }
 
-    /// Without it a window inside a composite could lift the pool over its own maximum.
     #[test]
-    fn a_members_window_does_not_lift_the_pools_limits() {
+    fn member_schedule_cannot_exceed_the_pool_maximum() {
         let window = Window { end_hour: 24, min_nodes: 50, max_nodes: 60, ..Window::default() };
         let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
         let member = Autoscaling { strategy: Some(Strategy::Scheduled(Box::new(scheduled))) };
@@ -128,9 +127,9 @@ mod tests {
         assert_eq!((decision.target, decision.limits.max), (20, 20));
     }
 
-    /// Without it a cooldown would hold back the repair of a pool with a composite strategy.
+    /// The cause must be preserved, because only repairs bypass a cooldown.
     #[test]
-    fn a_repair_stays_a_repair() {
+    fn composite_preserves_the_repair_cause() {
         let composite = Composite { mode: "max".to_owned(), autoscalers: vec![reactive()] };
         let mut view = view(None, Some(50.0));
         view.limits.min = 3;

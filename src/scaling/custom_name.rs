@@ -1,29 +1,29 @@
-/// How names begin of what a program that embeds the control plane brings along, so that they never meet those
-/// of a later release.
-const OWN_PREFIX: &str = "x-";
-/// Bytes of such a name.
+/// The required prefix of custom plugin names, which keeps them distinct from future built-in
+/// names.
+const CUSTOM_PREFIX: &str = "x-";
+/// The maximum length of a custom name, in bytes.
 const MAX_NAME_BYTES: usize = 64;
 
-/// A name that cannot be told from those that come with the control plane, or not from the text around it.
+/// A custom plugin name that lacks the `x-` prefix, contains invalid characters, or is too long.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{what} {name:?}: a name of your own is `x-` and then lower-case letters, digits, `-` or `_`, \
-     {MAX_NAME_BYTES} bytes in all; rename it"
+    "{what} {name:?}: a custom name must be `x-` followed by lowercase letters, digits, `-` or \
+     `_`, and at most {MAX_NAME_BYTES} bytes long; rename it"
 )]
 pub struct CustomNameError {
-    /// What bears the name.
+    /// The kind of plugin, such as `autoscaler`.
     pub what: &'static str,
-    /// The name.
+    /// The invalid name.
     pub name: String,
 }
 
-/// Checks the name of `what` a program brings along.
+/// Validates the name of a custom plugin of the kind `what`.
 ///
 /// # Errors
 ///
-/// If it could be mistaken for something else.
-pub fn check_own_name(what: &'static str, name: &str) -> Result<(), CustomNameError> {
-    let rest = name.strip_prefix(OWN_PREFIX).filter(|rest| !rest.is_empty());
+/// Returns an error if the name lacks the `x-` prefix, contains invalid characters, or is too long.
+pub fn check_custom_name(what: &'static str, name: &str) -> Result<(), CustomNameError> {
+    let rest = name.strip_prefix(CUSTOM_PREFIX).filter(|rest| !rest.is_empty());
     let letter = |byte: u8| {
         byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-' || byte == b'_'
     };
@@ -31,10 +31,20 @@ pub fn check_own_name(what: &'static str, name: &str) -> Result<(), CustomNameEr
     if fits { Ok(()) } else { Err(CustomNameError { what, name: name.to_owned() }) }
 }
 
-/// The name with which a reason begins that an own autoscaler gave.
-pub(super) fn own_name_of(reason: &str) -> Option<&str> {
+/// Returns the custom autoscaler name that prefixes `reason`, if any.
+pub(super) fn custom_name_of(reason: &str) -> Option<&str> {
     let (name, _) = reason.split_once(": ")?;
-    check_own_name("", name).is_ok().then_some(name)
+    check_custom_name("", name).is_ok().then_some(name)
+}
+
+/// The old name of [`check_custom_name`].
+///
+/// # Errors
+///
+/// Returns an error if the name is not a valid custom name.
+#[deprecated(since = "0.3.0", note = "renamed to `check_custom_name`")]
+pub fn check_own_name(what: &'static str, name: &str) -> Result<(), CustomNameError> {
+    check_custom_name(what, name)
 }
 
 /// The old name of [`CustomNameError`].
@@ -45,9 +55,8 @@ pub type OwnNameError = CustomNameError;
 mod tests {
     use super::*;
 
-    /// Without it a source of one's own could pass for one of ours, or a reason for that of an own autoscaler.
     #[test]
-    fn own_names_are_told_from_others() {
+    fn custom_names_are_validated_and_recognized_in_reasons() {
         for (name, fits) in [
             ("x-night", true),
             ("x-2_b-c", true),
@@ -59,17 +68,20 @@ mod tests {
             ("x-night: 3", false),
             ("X-night", false),
         ] {
-            assert_eq!(check_own_name("metrics source", name).is_ok(), fits, "{name}");
+            assert_eq!(check_custom_name("metrics source", name).is_ok(), fits, "{name}");
         }
-        let refused = check_own_name("metrics source", "slurm").unwrap_err().to_string();
-        assert!(refused.starts_with(r#"metrics source "slurm": a name of your own"#), "{refused}");
+        let refused = check_custom_name("metrics source", "slurm").unwrap_err().to_string();
+        assert!(
+            refused.starts_with(r#"metrics source "slurm": a custom name must be"#),
+            "{refused}"
+        );
         for (reason, name) in [
             ("x-night: by day: 1 to 2", Some("x-night")),
             ("queue depth 3: 1 to 2", None),
             ("x-night", None),
             ("", None),
         ] {
-            assert_eq!(own_name_of(reason), name, "{reason}");
+            assert_eq!(custom_name_of(reason), name, "{reason}");
         }
     }
 }

@@ -1,44 +1,44 @@
 use super::view::{Limits, PoolView};
 
-/// What a strategy recommends, and why.
+/// A strategy's recommended target and the reason for it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
-    /// Nodes wanted; always within `limits`.
+    /// The desired number of nodes, which is always within `limits`.
     pub target: u32,
-    /// The limits in force: the pool's, or those of the window of a schedule.
+    /// The effective limits: the pool's, or those of the active schedule window.
     pub limits: Limits,
-    /// What kind of decision it is.
+    /// The category of the decision.
     pub cause: Cause,
-    /// One sentence with the figures, for status and journal.
+    /// A one-sentence explanation with the metric values, for status output and the event log.
     pub reason: String,
 }
 
-/// Between what is missing and what is done about it, in the reason of a decision for lack of data.
+/// The separator between the missing metrics and the kept target in a no-data reason.
 const HOLDING: &str = ": holding ";
 
-/// What moved a decision.
+/// The cause of a scaling decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Figures are missing, so the pool holds still.
+    /// Metrics are missing, so the target is unchanged.
     NoData,
-    /// Figures are there and ask for no change.
+    /// The metrics require no change.
     Steady,
-    /// The target lay outside the limits. Neither cooldown nor hold stops it.
+    /// The target was outside the limits. This change bypasses cooldowns and holds.
     Limits,
-    /// Healthy nodes are too few. Cooldown does not stop it.
+    /// The pool has too few healthy nodes. This change bypasses cooldowns.
     Repair,
-    /// The load asks for it. It starts a cooldown.
+    /// The load requires a change, which starts a cooldown.
     Demand,
-    /// The load asks for more than the maximum, or less than the minimum, which the pool has already.
+    /// The load requires a size beyond the limit that the pool has already reached.
     AtLimit,
-    /// The load asks for a change too soon after the last one.
+    /// The load requires a change, but a cooldown is active.
     Cooldown,
-    /// An operator set the target, and the strategy keeps off for a while.
+    /// An operator set the target, which suspends the strategy for a while.
     ByHand,
 }
 
 impl Cause {
-    /// The word for it in the log.
+    /// Returns the cause's name as recorded in the log.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::NoData => "no-data",
@@ -54,7 +54,7 @@ impl Cause {
 }
 
 impl Decision {
-    /// Keeps the target, moved into the limits if it lies outside.
+    /// Returns a decision that keeps the current target, clamped to the limits.
     pub fn within_limits(view: &PoolView) -> Self {
         let Limits { min, max } = view.limits;
         let (target, reason) = match view.target {
@@ -62,7 +62,7 @@ impl Decision {
             target if target > max => (max, format!("target {target} is above the maximum {max}")),
             target => (target, format!("target {target} is within {min} to {max}")),
         };
-        // A maximum below the minimum cannot be configured, but must not lift the target over it.
+        // Validation rejects a maximum below the minimum, but if it occurs the maximum wins.
         let target = view.limits.clamp(target);
         let cause = match target == view.target {
             true => Cause::Steady,
@@ -71,7 +71,8 @@ impl Decision {
         Self { target, limits: view.limits, cause, reason }
     }
 
-    /// Keeps the target because figures are missing; the limits still hold.
+    /// Returns a decision that keeps the target because metrics are missing. The limits still
+    /// apply.
     pub fn no_data(view: &PoolView, missing: &str) -> Self {
         let held = Self::within_limits(view);
         match held.cause {
@@ -90,18 +91,19 @@ impl Decision {
         }
     }
 
-    /// What a decision for lack of data misses.
+    /// Returns the description of the missing metrics in a no-data decision.
     pub(super) fn missing(&self) -> &str {
         self.reason.split_once(HOLDING).map_or(&*self.reason, |(missing, _)| missing)
     }
 
-    /// A number that the load asks for, brought within the limits; `figures` says what the load is.
-    pub fn demand(view: &PoolView, wanted: u32, figures: &str) -> Self {
+    /// Returns a decision for `wanted` nodes, clamped to the limits. `metrics` describes the load
+    /// for the reason.
+    pub fn demand(view: &PoolView, wanted: u32, metrics: &str) -> Self {
         let target = view.limits.clamp(wanted);
         let Limits { min, max } = view.limits;
         let bound = match wanted {
-            wanted if wanted > max => format!(", held to the maximum {max}"),
-            wanted if wanted < min => format!(", held to the minimum {min}"),
+            wanted if wanted > max => format!(", limited to the maximum {max}"),
+            wanted if wanted < min => format!(", limited to the minimum {min}"),
             _ => String::new(),
         };
         let (cause, change) = match target == view.target {
@@ -109,18 +111,18 @@ impl Decision {
             true => (Cause::Steady, format!("stay at {target}")),
             false => (Cause::Demand, format!("{} to {target}", view.target)),
         };
-        Self { target, limits: view.limits, cause, reason: format!("{figures}: {change}{bound}") }
+        Self { target, limits: view.limits, cause, reason: format!("{metrics}: {change}{bound}") }
     }
 
-    /// The decision as it may stand whoever made it: within the pool's limits, and of the kind that it is. No
-    /// claim of its maker takes it past a cooldown or a hold.
+    /// Clamps a custom autoscaler's decision to the pool's limits and recomputes its cause, so that
+    /// a false cause cannot bypass a cooldown or a hold.
     pub(super) fn bounded(self, view: &PoolView) -> Self {
         let target = view.limits.clamp(self.target);
-        let still = target == view.target;
+        let unchanged = target == view.target;
         let outside = view.limits.clamp(view.target) != view.target;
-        let ailing = view.healthy.saturating_add(view.booting) < view.limits.min;
+        let degraded = view.healthy.saturating_add(view.booting) < view.limits.min;
         let one_more = target == view.target.saturating_add(1);
-        let cause = if still {
+        let cause = if unchanged {
             match self.cause {
                 cause @ (Cause::NoData | Cause::AtLimit) => cause,
                 Cause::Steady
@@ -130,7 +132,7 @@ impl Decision {
                 | Cause::Cooldown
                 | Cause::ByHand => Cause::Steady,
             }
-        } else if self.cause == Cause::Repair && ailing && one_more {
+        } else if self.cause == Cause::Repair && degraded && one_more {
             Cause::Repair
         } else if outside && target == view.limits.clamp(view.target) {
             Cause::Limits
@@ -138,13 +140,13 @@ impl Decision {
             Cause::Demand
         };
         let reason = match self.reason.is_empty() {
-            true => format!("it gave no reason: {target}"),
+            true => format!("no reason given: {target}"),
             false => self.reason,
         };
         Self { target, limits: view.limits, cause, reason }
     }
 
-    /// Whether the change should be followed by a cooldown.
+    /// Returns whether this decision starts a cooldown.
     pub fn starts_cooldown(&self) -> bool {
         self.cause == Cause::Demand
     }
@@ -158,9 +160,8 @@ mod tests {
         PoolView { target, limits: Limits { min, max }, ..PoolView::default() }
     }
 
-    /// Without it a lowered maximum or a raised minimum would wait for the load to change.
     #[test]
-    fn limits_move_the_target() {
+    fn target_outside_limits_is_clamped() {
         for (target, min, max, expected, cause) in [
             (3, 2, 8, 3, Cause::Steady),
             (2, 2, 8, 2, Cause::Steady),
@@ -180,14 +181,13 @@ mod tests {
         }
     }
 
-    /// Without it a person could not see from the reason what the pool wanted and what held it.
     #[test]
-    fn reasons_state_the_figures() {
+    fn decision_reason_includes_metrics_change_and_limit() {
         let demand = |wanted| Decision::demand(&view(4, 2, 8), wanted, "queue 70").reason;
         assert_eq!(demand(6), "queue 70: 4 to 6");
         assert_eq!(demand(4), "queue 70: stay at 4");
-        assert_eq!(demand(12), "queue 70: 4 to 8, held to the maximum 8");
-        assert_eq!(demand(1), "queue 70: 4 to 2, held to the minimum 2");
+        assert_eq!(demand(12), "queue 70: 4 to 8, limited to the maximum 8");
+        assert_eq!(demand(1), "queue 70: 4 to 2, limited to the minimum 2");
         assert_eq!(Decision::no_data(&view(4, 2, 8), "no queue").reason, "no queue: holding 4");
         assert_eq!(
             Decision::no_data(&view(1, 2, 8), "no queue").reason,

@@ -2,7 +2,7 @@ use navarch_proto::fleet::{Autoscaling, Demand, autoscaling::Strategy};
 
 use super::{decision::Decision, view::PoolView};
 
-/// As many nodes as the scheduler's work needs.
+/// Targets the number of nodes that the scheduler's running and pending work needs.
 pub(super) fn decide(demand: &Demand, view: &PoolView) -> Decision {
     match demand.nodes {
         Some(nodes) => Decision::demand(view, nodes, &demand.figures),
@@ -13,20 +13,25 @@ pub(super) fn decide(demand: &Demand, view: &PoolView) -> Decision {
     }
 }
 
-/// The same strategy with what the scheduler told, wherever it goes by that.
-pub fn with_demand(autoscaling: &Autoscaling, told: &Demand) -> Autoscaling {
+/// Returns a copy of the strategy with the scheduler's demand filled into every nested demand
+/// strategy.
+pub fn with_demand(autoscaling: &Autoscaling, reported: &Demand) -> Autoscaling {
     let mut filled = autoscaling.clone();
-    fill(&mut filled, told);
+    fill(&mut filled, reported);
     filled
 }
 
-fn fill(autoscaling: &mut Autoscaling, told: &Demand) {
+fn fill(autoscaling: &mut Autoscaling, reported: &Demand) {
     match &mut autoscaling.strategy {
-        Some(Strategy::Demand(demand)) => *demand = told.clone(),
-        Some(Strategy::Scheduled(one)) => one.fallback.iter_mut().for_each(|one| fill(one, told)),
-        Some(Strategy::Predictive(one)) => one.fallback.iter_mut().for_each(|one| fill(one, told)),
+        Some(Strategy::Demand(demand)) => *demand = reported.clone(),
+        Some(Strategy::Scheduled(one)) => {
+            one.fallback.iter_mut().for_each(|one| fill(one, reported))
+        }
+        Some(Strategy::Predictive(one)) => {
+            one.fallback.iter_mut().for_each(|one| fill(one, reported))
+        }
         Some(Strategy::Composite(one)) => {
-            one.autoscalers.iter_mut().for_each(|one| fill(one, told));
+            one.autoscalers.iter_mut().for_each(|one| fill(one, reported));
         }
         Some(Strategy::Reactive(_) | Strategy::Queue(_)) | None => {}
     }
@@ -44,9 +49,8 @@ mod tests {
         Autoscaling { strategy: Some(strategy) }
     }
 
-    /// Without it a pool would grow past its maximum, or shrink to nothing because a scheduler is silent.
     #[test]
-    fn the_work_decides_within_the_limits() {
+    fn demand_sets_target_within_limits_and_no_data_keeps_it() {
         let view = PoolView { target: 4, limits: Limits { min: 1, max: 8 }, ..PoolView::default() };
         for (nodes, target, cause) in [
             (Some(6), 6, Cause::Demand),
@@ -60,9 +64,8 @@ mod tests {
         }
     }
 
-    /// Without it a strategy within another would hold for ever, for figures that nobody fills in.
     #[test]
-    fn what_was_told_reaches_every_part() {
+    fn scheduler_demand_is_filled_into_nested_strategies() {
         let demand = || of(Strategy::Demand(Demand::default()));
         let queue = || of(Strategy::Queue(Queue { jobs_per_node: 1 }));
         let composite = |autoscalers| {

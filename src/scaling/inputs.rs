@@ -1,18 +1,18 @@
 use navarch_proto::fleet::{DecisionInputs, UtilizationSample};
 
 use super::{
-    plan::Gates,
+    plan::ScalingHolds,
     view::{Limits, Origins, PoolView, Sample},
 };
 
-/// What a decision was made from, as the log keeps it.
-pub fn to_inputs(view: &PoolView, gates: Gates) -> DecisionInputs {
+/// Converts the inputs of a decision to the message that is stored in the log.
+pub fn to_inputs(view: &PoolView, holds: ScalingHolds) -> DecisionInputs {
     let sample = |sample: &Sample| {
         let Sample { at_ms, utilization } = *sample;
         UtilizationSample { at_ms, utilization }
     };
-    let Gates { scale_up_after_ms: up, scale_down_after_ms: down, hold_until_ms } = gates;
-    let own = |at_ms| (up != down).then_some(at_ms);
+    let ScalingHolds { scale_up_after_ms: up, scale_down_after_ms: down, hold_until_ms } = holds;
+    let if_distinct = |at_ms| (up != down).then_some(at_ms);
     DecisionInputs {
         target: view.target,
         size: view.size,
@@ -28,8 +28,8 @@ pub fn to_inputs(view: &PoolView, gates: Gates) -> DecisionInputs {
         provisioning_delay_ms: view.provisioning_delay_ms,
         now_ms: view.now_ms,
         cooldown_until_ms: up.max(down),
-        scale_up_after_ms: own(up),
-        scale_down_after_ms: own(down),
+        scale_up_after_ms: if_distinct(up),
+        scale_down_after_ms: if_distinct(down),
         hold_until_ms,
         utilization_origin: view.origins.utilization.clone(),
         pending_jobs_origin: view.origins.pending_jobs.clone(),
@@ -38,8 +38,8 @@ pub fn to_inputs(view: &PoolView, gates: Gates) -> DecisionInputs {
     }
 }
 
-/// The way back, so that a decision can be made again.
-pub fn from_inputs(inputs: &DecisionInputs) -> (PoolView, Gates) {
+/// Reconstructs the inputs of a logged decision, so that it can be replayed.
+pub fn from_inputs(inputs: &DecisionInputs) -> (PoolView, ScalingHolds) {
     let sample = |sample: &UtilizationSample| {
         let UtilizationSample { at_ms, utilization } = *sample;
         Sample { at_ms, utilization }
@@ -64,21 +64,20 @@ pub fn from_inputs(inputs: &DecisionInputs) -> (PoolView, Gates) {
         now_ms: inputs.now_ms,
     };
     let common = inputs.cooldown_until_ms;
-    let gates = Gates {
+    let holds = ScalingHolds {
         scale_up_after_ms: inputs.scale_up_after_ms.unwrap_or(common),
         scale_down_after_ms: inputs.scale_down_after_ms.unwrap_or(common),
         hold_until_ms: inputs.hold_until_ms,
     };
-    (view, gates)
+    (view, holds)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Without it a decision that is made again could be made from other figures.
     #[test]
-    fn nothing_is_lost_on_the_way() {
+    fn decision_inputs_round_trip() {
         let view = PoolView {
             target: 1,
             size: 2,
@@ -99,8 +98,8 @@ mod tests {
             now_ms: 14,
         };
         for (scale_up_after_ms, scale_down_after_ms) in [(15, 15), (0, 15), (15, 0), (15, 17)] {
-            let gates = Gates { scale_up_after_ms, scale_down_after_ms, hold_until_ms: 16 };
-            assert_eq!(from_inputs(&to_inputs(&view, gates)), (view.clone(), gates));
+            let holds = ScalingHolds { scale_up_after_ms, scale_down_after_ms, hold_until_ms: 16 };
+            assert_eq!(from_inputs(&to_inputs(&view, holds)), (view.clone(), holds));
         }
     }
 }

@@ -1,24 +1,24 @@
-//! How many machines a pool should have: pure functions of a [`PoolView`].
+//! Autoscaling strategies: pure functions from a [`PoolView`] to a pool's target size.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `autoscaler` | [`Autoscaler`]: the seam, for the strategies here and for those of an embedding program |
-//! | `autoscalers` | [`Autoscalers`]: which one a pool goes by |
-//! | `custom_name` | how names begin of what an embedding program brings along |
-//! | `view` | [`PoolView`], all that a strategy may look at |
-//! | `needs` | [`Needs`]: which figures a strategy goes by |
-//! | `decision` | [`Decision`]: the target, the limits in force, and why |
-//! | `plan` | [`plan_target`]: a strategy's decision under hold and cooldown |
-//! | `surplus` | which machines go when a pool has more than its target |
-//! | `inputs` | what a decision was made from, for the log |
+//! | `autoscaler` | [`Autoscaler`]: the trait for built-in and custom strategies |
+//! | `autoscalers` | [`Autoscalers`]: selects the autoscaler for each pool |
+//! | `custom_name` | naming rules for custom plugins |
+//! | `view` | [`PoolView`]: the complete input of a strategy |
+//! | `needs` | [`Needs`]: the metrics that a strategy requires |
+//! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
+//! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
+//! | `surplus` | selects the machines to remove when a pool is above its target |
+//! | `inputs` | records the inputs of a decision for the log |
 //! | `demand`, `reactive`, `queue`, `scheduled`, `predictive`, `composite` | one strategy each |
 //!
-//! Rules that all share: no data is not zero, so a strategy that misses its figures holds the
-//! target and says so; whatever a strategy wants, the target lies within the limits in force; the
-//! reason states the figures.
+//! All strategies follow three rules. Missing data is not zero, so a strategy without its metrics
+//! keeps the target and reports that. The target always stays within the effective limits. The
+//! reason includes the metric values.
 //!
-//! A program that embeds the control plane brings autoscalers of its own: see `server::Plugins`. They may call
-//! [`decide`] with a strategy of ours and go on from there.
+//! An embedding application can register custom autoscalers through `server::Plugins`. They may
+//! call [`decide`] with a built-in strategy and adjust the result.
 
 mod autoscaler;
 mod autoscalers;
@@ -44,26 +44,28 @@ use navarch_proto::fleet::{Autoscaling, autoscaling::Strategy};
 
 pub use autoscaler::Autoscaler;
 pub use autoscalers::Autoscalers;
-#[allow(deprecated, reason = "programs that use the old names go on working")]
-pub use custom_name::OwnNameError;
-pub use custom_name::{CustomNameError, check_own_name};
+pub use custom_name::{CustomNameError, check_custom_name};
+#[allow(deprecated, reason = "released name")]
+pub use custom_name::{OwnNameError, check_own_name};
 pub use decision::{Cause, Decision};
 #[doc(hidden)]
 pub use demand::with_demand;
 pub use inputs::{from_inputs, to_inputs};
 pub use needs::Needs;
-pub use plan::{Gates, plan_target};
+#[allow(deprecated, reason = "released name")]
+pub use plan::Gates;
+pub use plan::{ScalingHolds, plan_target};
 #[doc(hidden)]
 pub use surplus::{removal_order, surplus};
 pub use view::{Limits, Origins, PoolView, Sample};
 
-/// What a strategy recommends for a pool, whatever cooldown or hold is on it: see [`plan_target`]
-/// for those. A message without a strategy in it keeps the target within the limits.
+/// Returns a strategy's recommendation for a pool, ignoring cooldowns and holds; [`plan_target`]
+/// applies those. If no strategy is set, the target is only clamped to the limits.
 pub fn decide(strategy: &Autoscaling, view: &PoolView) -> Decision {
     match &strategy.strategy {
         None => Decision::within_limits(view),
         Some(Strategy::Reactive(reactive)) => reactive::decide(reactive, view),
-        Some(Strategy::Demand(told)) => demand::decide(told, view),
+        Some(Strategy::Demand(spec)) => demand::decide(spec, view),
         Some(Strategy::Queue(queue)) => queue::decide(queue, view),
         Some(Strategy::Scheduled(scheduled)) => scheduled::decide(scheduled, view),
         Some(Strategy::Predictive(predictive)) => predictive::decide(predictive, view),

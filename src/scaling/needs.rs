@@ -1,28 +1,28 @@
 use navarch_proto::fleet::{Autoscaling, autoscaling::Strategy};
 
-/// Which figures a strategy goes by. Gathering them costs something, so nobody should for a pool that has no
-/// use for them.
+/// The metrics that a strategy requires. Collecting metrics has a cost, so only these are
+/// collected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
-    /// The utilisation now.
+    /// The current GPU utilization.
     pub utilization: bool,
-    /// Its earlier samples.
+    /// Earlier utilization samples.
     pub history: bool,
-    /// Jobs that wait.
+    /// The number of pending jobs.
     pub pending_jobs: bool,
-    /// Jobs that wait or run.
+    /// The number of pending and running jobs.
     pub queue_depth: bool,
 }
 
 impl Needs {
-    /// The needs of a pool's strategy, its members and fallbacks included.
+    /// Returns the metrics that a strategy requires, including its members and fallbacks.
     pub fn of(strategy: Option<&Autoscaling>) -> Self {
         let Some(strategy) = strategy.and_then(|autoscaling| autoscaling.strategy.as_ref()) else {
             return Self::default();
         };
         match strategy {
             Strategy::Reactive(_) => Self { utilization: true, ..Self::default() },
-            // The leader looks at schedulers in any case.
+            // Demand needs no metrics, because the leader always polls the scheduler.
             Strategy::Demand(_) => Self::default(),
             Strategy::Queue(_) => Self { pending_jobs: true, queue_depth: true, ..Self::default() },
             Strategy::Scheduled(scheduled) => Self::of(scheduled.fallback.as_deref()),
@@ -37,7 +37,7 @@ impl Needs {
         }
     }
 
-    /// Whether nothing is needed.
+    /// Returns whether no metric is required.
     pub fn is_none(self) -> bool {
         self == Self::default()
     }
@@ -62,10 +62,8 @@ mod tests {
         Autoscaling { strategy: Some(strategy) }
     }
 
-    /// Without it a strategy would hold for ever for figures that nobody gathers, or all nodes be walked for a
-    /// pool that follows a clock.
     #[test]
-    fn strategies_need_what_they_and_their_members_go_by() {
+    fn required_metrics_include_those_of_members_and_fallbacks() {
         let queue = || of(Strategy::Queue(Queue { jobs_per_node: 1 }));
         let reactive = || of(Strategy::Reactive(Reactive::default()));
         let scheduled = |fallback: Option<Autoscaling>| {

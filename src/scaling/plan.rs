@@ -6,23 +6,29 @@ use super::{
     view::PoolView,
 };
 
-/// What keeps a pool's autoscaler from acting. All are LogTime in milliseconds; 0 is none.
+/// The cooldowns and the operator hold on a pool. Each is an end time in milliseconds of log time,
+/// or 0 if unset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Gates {
-    /// The last change by load is too recent for a step up until then.
+pub struct ScalingHolds {
+    /// The end of the cooldown for scaling up.
     pub scale_up_after_ms: u64,
-    /// The same for a step down.
+    /// The end of the cooldown for scaling down.
     pub scale_down_after_ms: u64,
-    /// An operator set the target and keeps the autoscaler off until then.
+    /// The end of the hold that suspends the autoscaler after an operator set the target.
     pub hold_until_ms: u64,
 }
 
-/// The target that a pool should have now. A cooldown holds scaling its way, but neither repair nor the way
-/// back into the limits; a hold leaves the limits alone to act.
-pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, gates: Gates) -> Decision {
+/// The old name of [`ScalingHolds`].
+#[deprecated(since = "0.3.0", note = "renamed to `ScalingHolds`")]
+pub type Gates = ScalingHolds;
+
+/// Returns the autoscaler's decision with cooldowns and holds applied. A cooldown blocks
+/// load-driven changes in its direction, but not repairs. A hold blocks repairs too. Neither blocks
+/// a return to the limits.
+pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, holds: ScalingHolds) -> Decision {
     let decision = autoscaler.decide(view);
-    if view.now_ms < gates.hold_until_ms {
-        let why = format!("set by hand, held until {}", time(gates.hold_until_ms));
+    if view.now_ms < holds.hold_until_ms {
+        let why = format!("set by hand, held until {}", time(holds.hold_until_ms));
         return held(decision, view, (Cause::ByHand, &why));
     }
     let passes = match decision.cause {
@@ -36,8 +42,8 @@ pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, gates: Gates) -
         | Cause::ByHand => true,
     };
     let until_ms = match decision.target > view.target {
-        true => gates.scale_up_after_ms,
-        false => gates.scale_down_after_ms,
+        true => holds.scale_up_after_ms,
+        false => holds.scale_down_after_ms,
     };
     if passes || view.now_ms >= until_ms {
         return decision;
@@ -45,12 +51,13 @@ pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, gates: Gates) -
     held(decision, view, (Cause::Cooldown, &format!("cooling down until {}", time(until_ms))))
 }
 
-/// A reason is read long after the decision, so it names a time, not what is left; in whole seconds.
+/// Formats a time, rounded up to whole seconds. Reasons use absolute times, because they are read
+/// long after the decision.
 fn time(ms: u64) -> String {
     LogTime::from_ms(ms.div_ceil(1_000).saturating_mul(1_000)).to_timestamp().to_string()
 }
 
-/// The target as it stands, within the limits that the decision found in force.
+/// Keeps the current target, clamped to the decision's effective limits.
 fn held(decision: Decision, view: &PoolView, (cause, why): (Cause, &str)) -> Decision {
     let mut inner = view.clone();
     inner.limits = decision.limits;
@@ -86,19 +93,21 @@ mod tests {
         }
     }
 
-    const FREE: Gates =
-        Gates { scale_up_after_ms: 10_000, scale_down_after_ms: 10_000, hold_until_ms: 10_000 };
-    const COOLING: Gates =
-        Gates { scale_up_after_ms: 10_001, scale_down_after_ms: 10_001, hold_until_ms: 0 };
-    const HELD: Gates = Gates { hold_until_ms: 10_001, ..open() };
+    const FREE: ScalingHolds = ScalingHolds {
+        scale_up_after_ms: 10_000,
+        scale_down_after_ms: 10_000,
+        hold_until_ms: 10_000,
+    };
+    const COOLING: ScalingHolds =
+        ScalingHolds { scale_up_after_ms: 10_001, scale_down_after_ms: 10_001, hold_until_ms: 0 };
+    const HELD: ScalingHolds = ScalingHolds { hold_until_ms: 10_001, ..open() };
 
-    const fn open() -> Gates {
-        Gates { scale_up_after_ms: 0, scale_down_after_ms: 0, hold_until_ms: 0 }
+    const fn open() -> ScalingHolds {
+        ScalingHolds { scale_up_after_ms: 0, scale_down_after_ms: 0, hold_until_ms: 0 }
     }
 
-    /// Without it a cooldown could stop a repair, or a hold could leave a pool below its minimum.
     #[test]
-    fn gates_hold_what_they_should() {
+    fn cooldown_allows_repairs_and_hold_allows_only_limit_changes() {
         let cases = [
             ("demand", view(4, 4, 90.0), [5, 4, 4]),
             ("steady", view(4, 4, 50.0), [4, 4, 4]),
@@ -108,49 +117,46 @@ mod tests {
         ];
         for (what, view, expected) in cases {
             let seen = [FREE, COOLING, HELD]
-                .map(|gates| plan_target(&Some(reactive()), &view, gates).target);
+                .map(|holds| plan_target(&Some(reactive()), &view, holds).target);
             assert_eq!(seen, expected, "{what}");
         }
     }
 
-    /// Without it a pool that may grow at once could shrink at once as well, or wait to grow.
     #[test]
-    fn up_and_down_have_gates_of_their_own() {
-        let up = Gates { scale_up_after_ms: 10_001, ..open() };
-        let down = Gates { scale_down_after_ms: 10_001, ..open() };
-        for (what, utilization, gates, target, cause) in [
-            ("up waits", 90.0, up, 4, Cause::Cooldown),
-            ("up is free", 90.0, down, 5, Cause::Demand),
-            ("down waits", 10.0, down, 4, Cause::Cooldown),
-            ("down is free", 10.0, up, 3, Cause::Demand),
+    fn scale_up_and_scale_down_cooldowns_are_independent() {
+        let up = ScalingHolds { scale_up_after_ms: 10_001, ..open() };
+        let down = ScalingHolds { scale_down_after_ms: 10_001, ..open() };
+        for (what, utilization, holds, target, cause) in [
+            ("scale-up blocked", 90.0, up, 4, Cause::Cooldown),
+            ("scale-up allowed", 90.0, down, 5, Cause::Demand),
+            ("scale-down blocked", 10.0, down, 4, Cause::Cooldown),
+            ("scale-down allowed", 10.0, up, 3, Cause::Demand),
             ("nothing to do", 50.0, up, 4, Cause::Steady),
         ] {
-            let plan = plan_target(&Some(reactive()), &view(4, 4, utilization), gates);
+            let plan = plan_target(&Some(reactive()), &view(4, 4, utilization), holds);
             assert_eq!((plan.target, plan.cause), (target, cause), "{what}: {}", plan.reason);
         }
     }
 
-    /// Without it a pool with no `autoscaling` block would not come up to its minimum.
     #[test]
-    fn without_a_strategy_only_the_limits_hold() {
+    fn pool_without_strategy_is_only_clamped_to_its_limits() {
         for (target, expected) in [(0, 2), (5, 5), (9, 8)] {
             assert_eq!(plan_target(&None, &view(target, 0, 99.0), FREE).target, expected);
         }
     }
 
-    /// Without it a person could not see that the autoscaler wants something it may not do yet.
     #[test]
-    fn the_reason_says_what_holds_and_what_was_wanted() {
+    fn blocked_decision_reason_includes_the_hold_and_the_wanted_change() {
         let plan = plan_target(&Some(reactive()), &view(4, 4, 90.0), COOLING);
         assert_eq!(
             plan.reason,
-            "cooling down until 1970-01-01T00:00:11Z (utilisation 90.0 % is above 80 %: 4 to 5)"
+            "cooling down until 1970-01-01T00:00:11Z (utilization 90.0 % is above 80 %: 4 to 5)"
         );
         assert_eq!(plan.cause, Cause::Cooldown);
         let plan = plan_target(&Some(reactive()), &view(4, 4, 90.0), HELD);
         assert_eq!(
             plan.reason,
-            "set by hand, held until 1970-01-01T00:00:11Z (utilisation 90.0 % is above 80 %: 4 to 5)"
+            "set by hand, held until 1970-01-01T00:00:11Z (utilization 90.0 % is above 80 %: 4 to 5)"
         );
     }
 }

@@ -5,24 +5,25 @@ use super::{
     view::{PoolView, Sample, with_origin},
 };
 
-/// A forecast above this percentage adds nodes (the original's figure).
-const HIGH: f64 = 80.0;
-/// As many nodes as bring the forecast down to this percentage (the original's figure).
-const AIM: f64 = 70.0;
+/// The forecast utilization above which nodes are added, in percent, as in the Go implementation.
+const SCALE_UP_PERCENT: f64 = 80.0;
+/// The utilization that a scale-up aims for, in percent, as in the Go implementation.
+const TARGET_PERCENT: f64 = 70.0;
 
-/// Fits a line through the last samples and follows it to the time when a machine ordered now would
-/// work, the growth factor stretching its slope. A high forecast adds nodes at once; otherwise, or
-/// with fewer samples than the window, the fallback decides, and without one the target stays.
+/// Extrapolates a linear fit of recent samples to the time when a machine launched now would be
+/// ready, with the slope scaled by the growth factor. A high forecast adds nodes immediately.
+/// Otherwise, or with fewer samples than the window, the fallback decides. Without a fallback the
+/// target is kept.
 pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let window = usize::try_from(predictive.lookback_window).unwrap_or(usize::MAX).max(1);
     let count = view.history.len();
     let Some(utilization) = view.utilization.filter(|value| value.is_finite()) else {
-        let missing = with_origin("no fresh utilisation", &view.origins.utilization);
-        return otherwise(predictive, view, None, &missing);
+        let missing = with_origin("no fresh utilization", &view.origins.utilization);
+        return fall_back(predictive, view, None, &missing);
     };
     let Some(recent) = count.checked_sub(window).and_then(|from| view.history.get(from..)) else {
         let missing = format!("fewer samples than the window of {window}");
-        return otherwise(predictive, view, None, &missing);
+        return fall_back(predictive, view, None, &missing);
     };
     let per_ms = slope(recent);
     #[allow(clippy::cast_precision_loss, reason = "a delay in milliseconds is far below 2^52")]
@@ -30,38 +31,41 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let forecast = (utilization + per_ms * delay * predictive.growth_factor).max(0.0);
     let per_minute = per_ms * 60_000.0;
     let seconds = view.provisioning_delay_ms / 1_000;
-    let said = with_origin(&format!("utilisation {utilization:.1} %"), &view.origins.utilization);
-    let figures =
-        format!("{said} moving {per_minute:+.2} a minute is {forecast:.1} % in {seconds} s");
-    if forecast.is_finite() && forecast > HIGH {
-        return Decision::demand(view, needed(view, forecast).max(view.target), &figures);
+    let current =
+        with_origin(&format!("utilization {utilization:.1} %"), &view.origins.utilization);
+    let metrics =
+        format!("{current} moving {per_minute:+.2} per minute is {forecast:.1} % in {seconds} s");
+    if forecast.is_finite() && forecast > SCALE_UP_PERCENT {
+        return Decision::demand(view, needed(view, forecast).max(view.target), &metrics);
     }
-    otherwise(predictive, view, Some(()), &figures)
+    fall_back(predictive, view, Some(()), &metrics)
 }
 
-/// The fallback's decision; without a fallback the target stays, as a vote if there were figures.
-fn otherwise(
+/// Returns the fallback's decision. Without a fallback, keeps the target and reports no data only
+/// if there was no forecast.
+fn fall_back(
     predictive: &Predictive,
     view: &PoolView,
     forecast: Option<()>,
-    figures: &str,
+    metrics: &str,
 ) -> Decision {
     match (&predictive.fallback, forecast) {
         (Some(fallback), _) => {
             let mut decision = super::decide(fallback, view);
-            // Figures that move all the time would make a new reason of each hold.
+            // A no-data reason omits the forecast, whose changing values would produce a new reason
+            // on every pass.
             if decision.cause != Cause::NoData || forecast.is_none() {
-                decision.reason = format!("{figures}; {}", decision.reason);
+                decision.reason = format!("{metrics}; {}", decision.reason);
             }
             decision
         }
-        (None, Some(())) => Decision::demand(view, view.target, figures),
-        (None, None) => Decision::no_data(view, figures),
+        (None, Some(())) => Decision::demand(view, view.target, metrics),
+        (None, None) => Decision::no_data(view, metrics),
     }
 }
 
 fn needed(view: &PoolView, forecast: f64) -> u32 {
-    let nodes = (f64::from(view.size) * forecast / AIM).ceil();
+    let nodes = (f64::from(view.size) * forecast / TARGET_PERCENT).ceil();
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -72,7 +76,7 @@ fn needed(view: &PoolView, forecast: f64) -> u32 {
     }
 }
 
-/// Least-squares slope in percent a millisecond; 0 where the samples span no time.
+/// Returns the least-squares slope in percent per millisecond, or 0 if the samples span no time.
 fn slope(samples: &[Sample]) -> f64 {
     let origin = samples.first().map_or(0, |sample| sample.at_ms);
     #[allow(clippy::cast_precision_loss, reason = "spans of samples are far below 2^52 ms")]
@@ -106,7 +110,7 @@ mod tests {
 
     const MINUTE_MS: u64 = 60_000;
 
-    /// One sample a minute; the last is now.
+    /// Returns a view with one sample per minute, of which the last is the current utilization.
     fn view(samples: &[f64]) -> PoolView {
         let sample = |(minute, utilization): (usize, &f64)| Sample {
             at_ms: minute as u64 * MINUTE_MS,
@@ -135,26 +139,25 @@ mod tests {
         }
     }
 
-    /// Without it growth would be met only after it has arrived.
     #[test]
-    fn forecasts_to_the_end_of_the_delay() {
+    fn predictive_target_follows_forecast_at_end_of_provisioning_delay() {
         for (samples, growth, expected, cause) in [
-            // 4 a minute for 5 minutes on top of 62: 82, so 10 * 82 / 70 = 11.7.
+            // From 62, rising 4 per minute for 5 minutes gives 82, so 10 * 82 / 70 = 11.7 nodes.
             (&[50.0, 54.0, 58.0, 62.0][..], 1.0, 12, Cause::Demand),
-            // The same at half the growth stays below 80.
+            // With half the growth factor, the forecast stays below 80.
             (&[50.0, 54.0, 58.0, 62.0], 0.5, 10, Cause::Steady),
-            // 1.5 times: 92, so 13.1.
+            // With a growth factor of 1.5, the forecast is 92, which needs 13.1 nodes.
             (&[50.0, 54.0, 58.0, 62.0], 1.5, 14, Cause::Demand),
-            // Only the last four count.
+            // Only the last four samples are used.
             (&[99.0, 0.0, 50.0, 54.0, 58.0, 62.0], 1.0, 12, Cause::Demand),
-            // A rise far beyond what fits.
+            // A steep rise is clamped to the pool's maximum.
             (&[0.0, 30.0, 60.0, 90.0], 10.0, 20, Cause::Demand),
-            // Falling, level, and high.
+            // With falling or flat load, only a forecast above 80 adds nodes.
             (&[90.0, 80.0, 70.0, 60.0], 1.0, 10, Cause::Steady),
             (&[70.0, 70.0, 70.0, 70.0], 1.0, 10, Cause::Steady),
             (&[90.0, 90.0, 90.0, 90.0], 1.0, 13, Cause::Demand),
             (&[80.0, 80.0, 80.0, 80.0], 1.0, 10, Cause::Steady),
-            // Too few.
+            // Fewer samples than the window count as no data.
             (&[90.0, 90.0, 90.0], 1.0, 10, Cause::NoData),
             (&[], 1.0, 10, Cause::NoData),
         ] {
@@ -168,9 +171,8 @@ mod tests {
         }
     }
 
-    /// Without it a pool with a short history, or with falling load, would never move.
     #[test]
-    fn the_fallback_decides_otherwise() {
+    fn fallback_decides_with_short_history_or_low_forecast() {
         for (samples, expected) in [
             (&[90.0, 90.0, 90.0][..], 11),
             (&[10.0, 10.0, 10.0, 10.0], 9),
@@ -187,9 +189,8 @@ mod tests {
         assert_eq!(decide(&predictive(1.0, true), &silent).cause, Cause::NoData);
     }
 
-    /// Without it one odd sample, or all at one time, could give a slope of infinity.
     #[test]
-    fn slopes() {
+    fn slope_ignores_nan_and_is_zero_without_a_time_span() {
         let at = |points: &[(u64, f64)]| {
             let sample = |(at_ms, utilization): &(u64, f64)| Sample {
                 at_ms: *at_ms,

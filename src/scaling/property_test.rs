@@ -1,4 +1,4 @@
-//! Strategies at random, nested, over views at random.
+//! Property tests with random nested strategies and random pool views.
 
 use navarch_proto::fleet::{
     Autoscaling, Composite, Predictive, Queue, Reactive, Scheduled, Window,
@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
 };
 use proptest::{collection::vec, option, prelude::*};
 
-use super::{Cause, Gates, Limits, Origins, PoolView, Sample, decide, plan_target};
+use super::{Cause, Limits, Origins, PoolView, Sample, ScalingHolds, decide, plan_target};
 
 fn percent() -> impl Strategy<Value = f64> {
     prop_oneof![9 => 0.0..120.0f64, 1 => Just(f64::NAN), 1 => Just(f64::INFINITY)]
@@ -63,10 +63,10 @@ fn autoscaling() -> impl Strategy<Value = Autoscaling> {
 
 fn view() -> impl Strategy<Value = PoolView> {
     let counts = (0u32..120, 0u32..120, 0u32..120, 0u32..10, 0u32..3);
-    let figures = (option::of(percent()), vec((any::<u32>(), percent()), 0..15));
+    let metrics = (option::of(percent()), vec((any::<u32>(), percent()), 0..15));
     let jobs = (option::of(any::<u32>()), option::of(any::<u32>()));
     let times = (0u64..10_000_000, 0u64..4_000_000_000_000);
-    (counts, limits(), figures, jobs, times).prop_map(|(counts, limits, figures, jobs, times)| {
+    (counts, limits(), metrics, jobs, times).prop_map(|(counts, limits, metrics, jobs, times)| {
         let (target, size, healthy, booting, replacing) = counts;
         let sample = |(at, utilization)| Sample { at_ms: u64::from(at), utilization };
         PoolView {
@@ -76,8 +76,8 @@ fn view() -> impl Strategy<Value = PoolView> {
             booting,
             replacing,
             limits,
-            utilization: figures.0,
-            history: figures.1.into_iter().map(sample).collect(),
+            utilization: metrics.0,
+            history: metrics.1.into_iter().map(sample).collect(),
             pending_jobs: jobs.0,
             queue_depth: jobs.1,
             origins: Origins::default(),
@@ -87,27 +87,25 @@ fn view() -> impl Strategy<Value = PoolView> {
     })
 }
 
-fn gates() -> impl Strategy<Value = Gates> {
+fn holds() -> impl Strategy<Value = ScalingHolds> {
     let time = || prop_oneof![1 => Just(0), 4 => 0u64..4_000_000_000_000];
     (time(), time(), time()).prop_map(|(scale_up_after_ms, scale_down_after_ms, hold_until_ms)| {
-        Gates { scale_up_after_ms, scale_down_after_ms, hold_until_ms }
+        ScalingHolds { scale_up_after_ms, scale_down_after_ms, hold_until_ms }
     })
 }
 
 proptest! {
-    /// Without it some strategy could act on load before its way has cooled down, or a cooldown could hold a repair or
-    /// the way back into the limits.
     #[test]
-    fn cooldowns_hold_their_way_and_nothing_else(
+    fn cooldown_blocks_only_load_driven_changes_in_its_direction(
         autoscaling in autoscaling(),
         view in view(),
-        gates in gates(),
+        holds in holds(),
     ) {
-        let gates = Gates { hold_until_ms: 0, ..gates };
+        let holds = ScalingHolds { hold_until_ms: 0, ..holds };
         let wanted = decide(&autoscaling, &view);
-        let planned = plan_target(&Some(autoscaling.clone()), &view, gates);
+        let planned = plan_target(&Some(autoscaling.clone()), &view, holds);
         let up = wanted.target > view.target;
-        let until_ms = if up { gates.scale_up_after_ms } else { gates.scale_down_after_ms };
+        let until_ms = if up { holds.scale_up_after_ms } else { holds.scale_down_after_ms };
         if wanted.cause == Cause::Demand && view.now_ms < until_ms {
             prop_assert_ne!(planned.cause, Cause::Demand);
             prop_assert!(planned.cause == Cause::Limits || planned.target == view.target);
@@ -116,16 +114,15 @@ proptest! {
         }
     }
 
-    /// Without it steps in a row could come closer to each other than their cooldown, whatever the load does between.
     #[test]
-    fn steps_keep_their_distance(
+    fn consecutive_scaling_steps_are_at_least_a_cooldown_apart(
         loads in vec((0.0..100.0f64, 0u64..200_000), 1..60),
         up_ms in 0u64..400_000,
         down_ms in 0u64..400_000,
     ) {
         let reactive = Reactive { scale_up_at: 80.0, scale_down_at: 20.0 };
         let autoscaling = Autoscaling { strategy: Some(Kind::Reactive(reactive)) };
-        let (mut target, mut now_ms, mut gates) = (5, 1_000_000, Gates::default());
+        let (mut target, mut now_ms, mut holds) = (5, 1_000_000, ScalingHolds::default());
         let mut last: Option<u64> = None;
         for (utilization, advance_ms) in loads {
             now_ms += advance_ms;
@@ -133,31 +130,29 @@ proptest! {
             let (size, healthy, utilization) = (target, target, Some(utilization));
             let view =
                 PoolView { target, size, healthy, limits, utilization, now_ms, ..Default::default() };
-            let decision = plan_target(&Some(autoscaling.clone()), &view, gates);
+            let decision = plan_target(&Some(autoscaling.clone()), &view, holds);
             if decision.starts_cooldown() {
                 let apart_ms = last.map_or(u64::MAX, |last| now_ms - last);
                 let least_ms = if decision.target > target { up_ms } else { down_ms };
                 prop_assert!(apart_ms >= least_ms, "{apart_ms} ms: {}", decision.reason);
                 last = Some(now_ms);
-                gates.scale_up_after_ms = now_ms + up_ms;
-                gates.scale_down_after_ms = now_ms + down_ms;
+                holds.scale_up_after_ms = now_ms + up_ms;
+                holds.scale_down_after_ms = now_ms + down_ms;
             }
             target = decision.target;
         }
     }
 
-    /// Without it some nesting of strategies or odd figure could buy past a maximum or sink below a
-    /// minimum.
     #[test]
-    fn the_target_is_always_within_the_limits_in_force(
+    fn target_is_always_within_the_effective_limits(
         autoscaling in autoscaling(),
         view in view(),
-        gates in gates(),
+        holds in holds(),
     ) {
         for decision in [
             decide(&autoscaling, &view),
-            plan_target(&Some(autoscaling.clone()), &view, gates),
-            plan_target(&None, &view, gates),
+            plan_target(&Some(autoscaling.clone()), &view, holds),
+            plan_target(&None, &view, holds),
         ] {
             let Limits { min, max } = decision.limits;
             prop_assert!(min <= decision.target && decision.target <= max, "{decision:?}");

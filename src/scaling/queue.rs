@@ -5,8 +5,8 @@ use super::{
     view::{PoolView, with_origin},
 };
 
-/// As many nodes as the jobs that wait or run fill, rounded up. A zero `jobs_per_node` keeps the
-/// target.
+/// Targets the queue depth (pending and running jobs) divided by `jobs_per_node`, rounded up. If
+/// `jobs_per_node` is 0, the target is kept.
 pub(super) fn decide(queue: &Queue, view: &PoolView) -> Decision {
     let per_node = queue.jobs_per_node;
     let Some(depth) = view.queue_depth else {
@@ -25,8 +25,8 @@ pub(super) fn decide(queue: &Queue, view: &PoolView) -> Decision {
         }
         None => String::new(),
     };
-    let figures = format!("{depth}{pending}: {needed} nodes at {per_node} jobs a node");
-    Decision::demand(view, needed, &figures)
+    let metrics = format!("{depth}{pending}: {needed} nodes at {per_node} jobs per node");
+    Decision::demand(view, needed, &metrics)
 }
 
 #[cfg(test)]
@@ -44,10 +44,8 @@ mod tests {
         }
     }
 
-    /// Without it a rounding slip would leave jobs without a node, or an empty queue go below the
-    /// minimum.
     #[test]
-    fn jobs_become_nodes() {
+    fn queue_target_is_depth_per_node_rounded_up_within_limits() {
         for (jobs_per_node, depth, expected, cause) in [
             (10, Some(40), 4, Cause::Steady),
             (10, Some(41), 5, Cause::Demand),
@@ -68,10 +66,8 @@ mod tests {
         }
     }
 
-    /// Without it the limits would not hold while the workload system is silent or the strategy is
-    /// off.
     #[test]
-    fn limits_hold_without_figures() {
+    fn limits_apply_without_queue_depth_or_with_zero_jobs_per_node() {
         for (target, expected) in [(0, 2), (9, 8)] {
             assert_eq!(decide(&Queue { jobs_per_node: 10 }, &view(target, None)).target, expected);
             assert_eq!(
@@ -81,23 +77,22 @@ mod tests {
         }
     }
 
-    /// Without it the journal would not say which figures moved a pool.
     #[test]
-    fn the_reason_states_the_figures() {
+    fn queue_reason_includes_metrics_and_their_source() {
         let mut view = view(4, Some(95));
         view.pending_jobs = Some(60);
         let reason = decide(&Queue { jobs_per_node: 10 }, &view).reason;
         assert_eq!(
             reason,
-            "queue depth 95, 60 of them waiting: 10 nodes at 10 jobs a node: 4 to 8, held to the maximum 8"
+            "queue depth 95, 60 of them waiting: 10 nodes at 10 jobs per node: 4 to 8, limited to the maximum 8"
         );
         view.origins.queue_depth = "pushed 12 s ago".to_owned();
         view.pending_jobs = None;
         let reason = decide(&Queue { jobs_per_node: 20 }, &view).reason;
-        assert_eq!(reason, "queue depth 95 (pushed 12 s ago): 5 nodes at 20 jobs a node: 4 to 5");
+        assert_eq!(reason, "queue depth 95 (pushed 12 s ago): 5 nodes at 20 jobs per node: 4 to 5");
         view.queue_depth = None;
-        view.origins.queue_depth = "pushed: no report that holds".to_owned();
+        view.origins.queue_depth = "pushed: no unexpired report".to_owned();
         let reason = decide(&Queue { jobs_per_node: 20 }, &view).reason;
-        assert_eq!(reason, "no fresh queue depth (pushed: no report that holds): holding 4");
+        assert_eq!(reason, "no fresh queue depth (pushed: no unexpired report): holding 4");
     }
 }

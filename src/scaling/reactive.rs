@@ -5,13 +5,13 @@ use super::{
     view::{PoolView, with_origin},
 };
 
-/// Nodes a decision adds or takes away.
+/// The number of nodes that one decision adds or removes.
 const STEP: u32 = 1;
 
-/// One node more above `scale_up_at`, one fewer below `scale_down_at`, neither at exactly a
-/// threshold. Below the minimum it goes straight there. While healthy nodes are too few, and
-/// neither machines on their way nor replacements will make up for it, it adds one. A step waits
-/// until the pool has the size of the last one.
+/// Adds one node above `scale_up_at` and removes one below `scale_down_at`. Exactly at a threshold,
+/// the target is kept. A target outside the limits is clamped immediately. One node is also added
+/// while too few nodes are healthy, unless booting machines or replacements cover the gap. Each
+/// step waits until the pool has completed the previous one.
 pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
     let held = Decision::within_limits(view);
     if held.cause == Cause::Limits {
@@ -21,34 +21,36 @@ pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
         return repair;
     }
     let Some(utilization) = view.utilization.filter(|value| value.is_finite()) else {
-        let missing = with_origin("no fresh utilisation", &view.origins.utilization);
+        let missing = with_origin("no fresh utilization", &view.origins.utilization);
         return Decision::no_data(view, &missing);
     };
-    let said = with_origin(&format!("utilisation {utilization:.1} %"), &view.origins.utilization);
+    let current =
+        with_origin(&format!("utilization {utilization:.1} %"), &view.origins.utilization);
     let (up, down) = (reactive.scale_up_at, reactive.scale_down_at);
     if utilization > up {
-        let figures = format!("{said} is above {up} %");
+        let metrics = format!("{current} is above {up} %");
         return match view.size < view.target {
-            true => waiting(view, &figures),
-            false => Decision::demand(view, view.target.saturating_add(STEP), &figures),
+            true => waiting(view, &metrics),
+            false => Decision::demand(view, view.target.saturating_add(STEP), &metrics),
         };
     }
     if utilization < down {
-        let figures = format!("{said} is below {down} %");
+        let metrics = format!("{current} is below {down} %");
         return match view.size > view.target {
-            true => waiting(view, &figures),
-            false => Decision::demand(view, view.target.saturating_sub(STEP), &figures),
+            true => waiting(view, &metrics),
+            false => Decision::demand(view, view.target.saturating_sub(STEP), &metrics),
         };
     }
-    let figures = format!("{said} is within {down} to {up} %");
-    Decision::demand(view, view.target, &figures)
+    let metrics = format!("{current} is within {down} to {up} %");
+    Decision::demand(view, view.target, &metrics)
 }
 
-/// The last step is still being made; another on the same figures would overshoot.
-fn waiting(view: &PoolView, figures: &str) -> Decision {
-    let figures =
-        format!("{figures}, but the pool still moves from {} to {}", view.size, view.target);
-    Decision::demand(view, view.target, &figures)
+/// Keeps the target while the previous step is in progress, because a second step on the same
+/// metrics would overshoot.
+fn waiting(view: &PoolView, metrics: &str) -> Decision {
+    let metrics =
+        format!("{metrics}, but the pool is still scaling from {} to {}", view.size, view.target);
+    Decision::demand(view, view.target, &metrics)
 }
 
 fn repair(view: &PoolView) -> Option<Decision> {
@@ -89,9 +91,8 @@ mod tests {
         }
     }
 
-    /// Without it a threshold could be off by one side, or a step could leave the limits.
     #[test]
-    fn thresholds_and_limits() {
+    fn reactive_steps_only_beyond_thresholds_and_within_limits() {
         for (target, utilization, expected, cause) in [
             (4, Some(80.1), 5, Cause::Demand),
             (4, Some(80.0), 4, Cause::Steady),
@@ -113,10 +114,9 @@ mod tests {
         }
     }
 
-    /// Without it a cloud out of capacity would drive the target to the maximum, one step an
-    /// evaluation.
+    /// Otherwise a cloud without capacity would drive the target to the maximum, one step per pass.
     #[test]
-    fn a_step_waits_for_the_one_before() {
+    fn reactive_step_waits_until_previous_step_completes() {
         for (size, utilization, expected) in
             [(3, 90.0, 4), (4, 90.0, 5), (5, 90.0, 5), (5, 10.0, 4), (4, 10.0, 3), (3, 10.0, 3)]
         {
@@ -126,9 +126,8 @@ mod tests {
         }
     }
 
-    /// Without it broken machines would count as capacity, or a start from nothing would buy twice.
     #[test]
-    fn too_few_healthy_nodes_are_made_up_for_once() {
+    fn repair_adds_a_node_only_if_none_is_booting_or_being_replaced() {
         for (healthy, booting, replacing, size, expected, cause) in [
             (1, 0, 0, 4, 5, Cause::Repair),
             (0, 0, 0, 4, 5, Cause::Repair),
@@ -153,14 +152,13 @@ mod tests {
         assert_eq!(decide(&REACTIVE, &full).target, 8);
     }
 
-    /// Without it the journal would not say which figures moved a pool.
     #[test]
-    fn the_reason_states_the_figures() {
+    fn reactive_reason_includes_utilization_and_its_source() {
         let reason = decide(&REACTIVE, &view(4, Some(91.26))).reason;
-        assert_eq!(reason, "utilisation 91.3 % is above 80 %: 4 to 5");
+        assert_eq!(reason, "utilization 91.3 % is above 80 %: 4 to 5");
         let mut view = view(4, Some(91.26));
         view.origins.utilization = "heartbeats 3 s ago".to_owned();
         let reason = decide(&REACTIVE, &view).reason;
-        assert_eq!(reason, "utilisation 91.3 % (heartbeats 3 s ago) is above 80 %: 4 to 5");
+        assert_eq!(reason, "utilization 91.3 % (heartbeats 3 s ago) is above 80 %: 4 to 5");
     }
 }

@@ -10,9 +10,10 @@ use super::{
     view::{Limits, PoolView},
 };
 
-/// The first window that matches day and hour sets the limits, then the fallback decides; without
-/// one, the pool has their minimum: nothing else would give back what an earlier window asked for. A window whose end is not after its start runs over
-/// midnight, and its days are those on which it starts.
+/// Applies the limits of the first window that matches the current day and hour, then runs the
+/// fallback. Without a fallback the target is the minimum, so that an earlier window's machines are
+/// terminated. A window whose end is not after its start spans midnight, and its days are the days
+/// on which it starts.
 pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
     let Some(now) = local_time(scheduled, view.now_ms) else {
         let missing = format!("time zone `{}` is unknown here", scheduled.time_zone);
@@ -68,7 +69,7 @@ fn matches(window: &Window, now: &DateTime) -> bool {
     (hour >= start && on(window, today)) || (hour < end && on(window, today.previous()))
 }
 
-/// No day means every day.
+/// Returns whether the window applies on `day`. An empty list means every day.
 fn on(window: &Window, day: Weekday) -> bool {
     window.days.is_empty() || window.days.iter().any(|name| name == english(day))
 }
@@ -107,12 +108,12 @@ mod tests {
     }
 
     fn at(time: &str, target: u32) -> PoolView {
-        let now: Timestamp = time.parse().expect("a time");
+        let now: Timestamp = time.parse().expect("the test time must be valid");
         PoolView {
             target,
             size: target,
             limits: Limits { min: 1, max: 20 },
-            now_ms: u64::try_from(now.as_millisecond()).expect("after 1970"),
+            now_ms: u64::try_from(now.as_millisecond()).expect("the test time must be after 1970"),
             ..PoolView::default()
         }
     }
@@ -129,11 +130,10 @@ mod tests {
         }
     }
 
-    /// Without it a window could begin or end an hour off, or forget the hours after midnight.
     #[test]
-    fn windows_by_day_and_hour() {
+    fn schedule_window_matches_day_and_hour_including_past_midnight() {
         for (time, limits) in [
-            ("2026-11-02T08:59:59Z", (1, 20)), // a Monday
+            ("2026-11-02T08:59:59Z", (1, 20)), // This date is a Monday.
             ("2026-11-02T09:00:00Z", (10, 12)),
             ("2026-11-02T17:59:59Z", (10, 12)),
             ("2026-11-02T18:00:00Z", (1, 20)),
@@ -141,29 +141,31 @@ mod tests {
             ("2026-11-03T03:30:00Z", (7, 7)),
             ("2026-11-06T21:59:59Z", (1, 20)),
             ("2026-11-06T22:00:00Z", (5, 6)),
-            ("2026-11-07T03:30:00Z", (5, 6)), // the first that matches, not the every-day one
+            ("2026-11-07T03:30:00Z", (5, 6)), // The first matching window wins.
             ("2026-11-07T05:59:59Z", (5, 6)),
             ("2026-11-07T06:00:00Z", (1, 20)),
-            ("2026-11-06T05:00:00Z", (1, 20)), // Friday before dawn is Thursday's night
+            ("2026-11-06T05:00:00Z", (1, 20)), // Early Friday is part of Thursday night.
             ("2026-11-08T00:00:00Z", (0, 0)),
             ("2026-11-08T23:59:59Z", (0, 0)),
         ] {
             let decision = decide(&schedule(), &at(time, 3));
             let seen = (decision.limits.min, decision.limits.max);
             assert_eq!(seen, limits, "{time}: {}", decision.reason);
-            assert_eq!(decision.target, limits.0, "{time}: a window's machines go with it");
+            assert_eq!(
+                decision.target, limits.0,
+                "{time}: without a fallback, the target must be the effective minimum"
+            );
         }
     }
 
-    /// Without it "nine o'clock" would be someone else's nine o'clock, or move twice a year.
     #[test]
-    fn hours_are_local() {
+    fn schedule_hours_follow_the_time_zone_and_daylight_saving() {
         let mut scheduled = schedule();
         scheduled.time_zone = "America/New_York".to_owned();
         for (time, min) in [
-            ("2026-07-06T13:00:00Z", 10), // 9 h in summer time
+            ("2026-07-06T13:00:00Z", 10), // This is 9:00 EDT.
             ("2026-07-06T12:59:59Z", 1),
-            ("2026-12-07T13:30:00Z", 1), // 8:30 h in winter time
+            ("2026-12-07T13:30:00Z", 1), // This is 8:30 EST.
             ("2026-12-07T14:00:00Z", 10),
         ] {
             assert_eq!(decide(&scheduled, &at(time, 3)).limits.min, min, "{time}");
@@ -173,9 +175,8 @@ mod tests {
         assert_eq!((unknown.target, unknown.cause), (3, Cause::NoData));
     }
 
-    /// Without it the window's limits would not bind the strategy inside it.
     #[test]
-    fn the_fallback_decides_within_the_window() {
+    fn fallback_is_clamped_to_the_window_limits() {
         let mut scheduled = schedule();
         scheduled.fallback = Some(Box::new(Autoscaling {
             strategy: Some(Strategy::Queue(Queue { jobs_per_node: 1 })),
@@ -186,7 +187,7 @@ mod tests {
         assert_eq!((decision.target, decision.cause), (12, Cause::Demand));
         assert_eq!(
             decision.reason,
-            "window 9 to 18 h UTC (10 to 12 nodes): queue depth 50: 50 nodes at 1 jobs a node: 11 to 12, held to the maximum 12"
+            "window 9 to 18 h UTC (10 to 12 nodes): queue depth 50: 50 nodes at 1 jobs per node: 11 to 12, limited to the maximum 12"
         );
         view.queue_depth = None;
         assert_eq!(decide(&scheduled, &view).cause, Cause::NoData);

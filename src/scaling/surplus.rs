@@ -1,4 +1,4 @@
-//! Which machines a pool gives back when it has more than its target.
+//! Selects the machines to terminate when a pool is above its target.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -6,25 +6,26 @@ use navarch_fleet::{
     FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
 };
 
-/// Who goes first: what is on its way out already, then unhealthy, cordoned, least utilised, oldest.
+/// The sort key for scale-down: draining nodes first, then unhealthy, cordoned, least utilized, and
+/// oldest.
 type Rank = (u8, u8, LogTime);
 
-/// How many of a pool's machines go for it to have `target`. An order without an answer may never become a machine: none
-/// that is there goes for it.
+/// Returns how many of a pool's machines must be terminated to reach `target`. Unanswered launch
+/// requests are not counted, because they may never become machines.
 pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
     let counts = fleet.pool_counts(pool);
     let wanted = target + fleet.wanted_spares(pool, target);
     counts.size().saturating_sub(wanted).saturating_sub(counts.provisioning) as usize
 }
 
-/// What a pool could give back, first what goes first. An order without an answer may be a machine or not: it keeps its slot
-/// until that is known. One that is being replaced goes when its replacement runs. The spares that the pool wants stay.
+/// Returns the instances that a scale-down may terminate, in order of preference. It excludes
+/// unanswered launch requests, instances that are being replaced, and the pool's required spares.
 pub fn removal_order<'a>(
     fleet: &'a FleetState,
     (pool, target): (&str, u32),
     last_seen: impl Fn(&Node) -> Option<LastSeen>,
 ) -> Vec<&'a Arc<Instance>> {
-    let could_go = |one: &&Arc<Instance>| match one.state {
+    let is_removable = |one: &&Arc<Instance>| match one.state {
         InstanceState::PendingRegistration | InstanceState::Running => !one.is_being_replaced(),
         InstanceState::Provisioning
         | InstanceState::Terminating
@@ -37,13 +38,13 @@ pub fn removal_order<'a>(
             // A node whose utilization is unknown may be the busiest.
             (condition(node), utilization.unwrap_or(u8::MAX), one.created_at)
         }
-        // Nobody works on a machine that has not registered.
+        // An unregistered machine runs no work, so it ranks like an idle unhealthy node.
         None => (1, 0, one.created_at),
     };
     let spares = fleet.ready_spares(pool).take(fleet.wanted_spares(pool, target) as usize);
     let spares: BTreeSet<_> = spares.filter_map(|node| node.instance_id.as_ref()).collect();
     let instances =
-        fleet.instances_in_pool(pool).filter(could_go).filter(|one| !spares.contains(&one.id));
+        fleet.instances_in_pool(pool).filter(is_removable).filter(|one| !spares.contains(&one.id));
     let mut ranked: Vec<(Rank, &Arc<Instance>)> = instances.map(|one| (rank(one), one)).collect();
     ranked.sort_by(|(left, one), (right, other)| left.cmp(right).then(one.id.cmp(&other.id)));
     ranked.into_iter().map(|(_, instance)| instance).collect()

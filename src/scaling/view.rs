@@ -1,74 +1,74 @@
-/// All that a strategy may look at. Gathered by the autoscaler, who also decides what is fresh.
+/// The complete input of a strategy. The autoscaler controller collects it and omits stale metrics.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PoolView {
-    /// The pool's target as it stands.
+    /// The pool's current target.
     pub target: u32,
-    /// Running, pending and provisioning instances.
+    /// The number of running, pending and provisioning instances.
     pub size: u32,
-    /// Running nodes that are healthy and heard.
+    /// The number of running nodes that are healthy and sending heartbeats.
     pub healthy: u32,
-    /// Instances that are on their way: provisioning or not registered yet.
+    /// The number of instances that are provisioning or not yet registered.
     pub booting: u32,
-    /// Replacements that are under way.
+    /// The number of replacements in progress.
     pub replacing: u32,
-    /// The pool's own limits.
+    /// The pool's configured limits.
     pub limits: Limits,
-    /// Mean GPU utilisation in percent, if there are fresh figures.
+    /// The mean GPU utilization in percent, if a fresh value is available.
     pub utilization: Option<f64>,
-    /// The pool's earlier utilisation, oldest first, one sample a moment for the whole pool.
+    /// Earlier samples of the pool's mean utilization, oldest first.
     pub history: Vec<Sample>,
-    /// Jobs that wait, if the workload system tells.
+    /// The number of pending jobs, if reported.
     pub pending_jobs: Option<u32>,
-    /// Jobs that wait or run, if the workload system tells.
+    /// The number of pending and running jobs, if reported.
     pub queue_depth: Option<u32>,
-    /// Where those figures come from.
+    /// The source of each metric.
     pub origins: Origins,
-    /// How long a new machine takes until it works, in milliseconds.
+    /// The time from a launch request until the machine is ready, in milliseconds.
     pub provisioning_delay_ms: u64,
-    /// LogTime, in milliseconds since the Unix epoch.
+    /// The current log time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
-/// Of each figure, for a person to read: who told it and how long ago, or why there is none. Empty: nothing to
-/// say.
+/// A human-readable note on each metric: its source and age, or why it is missing. Notes may be
+/// empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origins {
-    /// Of the utilisation.
+    /// The source of the utilization.
     pub utilization: String,
-    /// Of the jobs that wait.
+    /// The source of the pending job count.
     pub pending_jobs: String,
-    /// Of the jobs that wait or run.
+    /// The source of the queue depth.
     pub queue_depth: String,
 }
 
-/// A figure with its origin: `queue depth 70 (pushed 12 s ago)`.
-pub(super) fn with_origin(figure: &str, origin: &str) -> String {
+/// Appends the source to a metric's text, as in `queue depth 70 (pushed 12 s ago)`.
+pub(super) fn with_origin(metric: &str, origin: &str) -> String {
     match origin.is_empty() {
-        true => figure.to_owned(),
-        false => format!("{figure} ({origin})"),
+        true => metric.to_owned(),
+        false => format!("{metric} ({origin})"),
     }
 }
 
-/// The pool's utilisation at a moment.
+/// A pool's utilization at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sample {
-    /// LogTime, in milliseconds since the Unix epoch.
+    /// The log time of the sample, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// Percent.
+    /// The utilization in percent.
     pub utilization: f64,
 }
 
-/// Least and most nodes.
+/// The minimum and maximum number of nodes in a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Not fewer by our own doing.
+    /// The size below which Navarch does not scale the pool down.
     pub min: u32,
-    /// Not more.
+    /// The maximum number of nodes.
     pub max: u32,
 }
 
 impl Limits {
-    /// The number within the limits that is nearest to `nodes`; the maximum wins over the minimum.
+    /// Clamps `nodes` to the limits. If the limits conflict, the maximum wins.
     pub fn clamp(self, nodes: u32) -> u32 {
         nodes.max(self.min).min(self.max)
     }

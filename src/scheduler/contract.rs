@@ -4,122 +4,130 @@ use async_trait::async_trait;
 
 use super::SchedulerError;
 
-/// How the reasons begin that Navarch gives a scheduler. What begins otherwise is somebody else's, and stays.
+/// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason without this
+/// prefix.
 pub const OWN_REASON: &str = "navarch: ";
 
-/// Who places work on nodes. Each call may be made again although it succeeded.
+/// A workload scheduler, such as Slurm or Kubernetes. Every method must be idempotent.
 #[async_trait]
 pub trait Scheduler: Send + Sync {
-    /// What people call it: `Slurm`.
+    /// Returns the scheduler's display name, such as `Slurm`.
     fn name(&self) -> &'static str;
 
-    /// Its nodes, what runs there and what waits. Nodes are read first and work afterwards: whatever began on a node before it
-    /// was held is then there to be seen.
+    /// Returns the scheduler's nodes, running work and pending work. Nodes are read before work, so
+    /// the result includes any work that started before a node was cordoned.
     ///
     /// # Errors
     ///
-    /// If any part of that is missing: half a picture would show busy nodes as idle.
+    /// Returns an error if any part cannot be read, because a partial result would show busy nodes
+    /// as idle.
     async fn look(&self) -> Result<Snapshot, SchedulerError>;
 
-    /// Has a node take no new work, for a reason that people can read there. Where somebody else has seen to that, their
-    /// reason stays, and this succeeds.
+    /// Cordons a node with a human-readable reason. If another party already cordoned it, the call
+    /// succeeds and keeps that party's reason.
     ///
     /// # Errors
     ///
-    /// If the node may still take work.
+    /// Returns an error if the node may still accept work.
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError>;
 
-    /// Has a node take work again that only we held. What somebody else holds, stays held, and this succeeds.
+    /// Removes Navarch's cordon from a node. If another party cordoned it, the call succeeds and
+    /// the node stays cordoned.
     ///
     /// # Errors
     ///
-    /// If the node may still be held by us.
+    /// Returns an error if Navarch's cordon may still be in place.
     async fn release(&self, node: &str) -> Result<(), SchedulerError>;
 
-    /// Takes work off a node that is held.
+    /// Evicts work from a cordoned node.
     ///
     /// # Errors
     ///
-    /// What keeps it there, or why it could not be asked.
+    /// Returns an error if the eviction is blocked or the request fails.
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError>;
 
-    /// Forgets a node whose machine is gone. One that it does not know is forgotten.
+    /// Removes a node whose machine no longer exists. Removing an unknown node succeeds.
     ///
     /// # Errors
     ///
-    /// If it may still know the node.
+    /// Returns an error if the scheduler may still list the node.
     async fn remove(&self, node: &str) -> Result<(), SchedulerError>;
 
-    /// Tells what Navarch thinks of a node's health. `why` is empty for one that is healthy.
+    /// Reports Navarch's health verdict for a node to the scheduler. `why` is empty for a healthy
+    /// node.
     ///
     /// # Errors
     ///
-    /// If it may not have heard.
+    /// Returns an error if the scheduler may not have received the report.
     async fn tell_health(&self, _node: &str, _why: &str) -> Result<(), SchedulerError> {
         Ok(())
     }
 }
 
-/// What may be done to the work on a node.
+/// Selects which work is evicted from a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Eviction {
-    /// Work that starts again elsewhere by itself leaves; what would be lost may end.
+    /// Evicts only work that restarts elsewhere automatically. Other work may finish.
     Graceful,
-    /// The deadline has passed: everything leaves.
+    /// Evicts all work, because the drain deadline has passed.
     Everything,
 }
 
-/// What a scheduler says at one moment.
+/// A scheduler's state at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
-    /// Its nodes.
+    /// The scheduler's nodes.
     pub nodes: Vec<SchedulerNode>,
-    /// Work that has no node yet.
+    /// Pending work that has not been assigned a node.
     pub waiting: Vec<WaitingWork>,
 }
 
-/// A node as the scheduler knows it.
+/// A node as reported by the scheduler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchedulerNode {
-    /// Its name there, by which calls name it.
+    /// The node's name in the scheduler, which identifies it in calls.
     pub name: String,
-    /// Ids that say which machine it is: those that a machine brings when it joins, and the cloud's own.
+    /// IDs that identify the node's machine: those that it set when joining, and the cloud
+    /// provider's.
     pub machine_ids: Vec<String>,
-    /// Names and addresses of its host, which other hosts may have, too.
+    /// The node's host names and addresses, which may not be unique.
     pub hosts: Vec<String>,
-    /// The partitions that it is in.
+    /// The partitions that the node belongs to.
     pub partitions: Vec<String>,
-    /// Its labels.
+    /// The node's labels.
     pub labels: BTreeMap<String, String>,
-    /// A machine stands behind it. Otherwise it is a place for one that may come.
+    /// Whether a machine backs the node. If false, the node is a placeholder for a future machine.
     pub is_there: bool,
-    /// The scheduler's own daemon on the machine (kubelet, slurmd) responds, so the machine is alive.
+    /// Whether the scheduler's daemon on the machine (kubelet or slurmd) responds, which shows that
+    /// the machine is alive.
     pub is_responding: bool,
-    /// Its machine joined by itself, so that the node may be removed with it. False: it stands in a file of the scheduler.
+    /// Whether the machine registered itself, so that the node can be removed with it. If false,
+    /// the node is defined in the scheduler's configuration file.
     pub is_dynamic: bool,
-    /// Why we have it take no work; none: we do not.
+    /// Navarch's reason for cordoning the node, or `None` if Navarch has not cordoned it.
     pub cordoned_by_us: Option<String>,
-    /// Why somebody else has it take no work; none: nobody does.
+    /// Another party's reason for cordoning the node, or `None` if no other party has.
     pub cordoned_by_others: Option<String>,
-    /// What runs there, or is ending. What belongs to each node, like a daemon, is no work.
+    /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,
 }
 
-/// A job that runs on a node, or a Pod.
+/// A Slurm job or Kubernetes Pod that runs on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Work {
-    /// What kind of work and which: `job 17`.
+    /// The kind and ID of the work, such as `job 17`.
     pub id: String,
-    /// Who wants it; may be empty.
+    /// The owner of the work. It may be empty.
     pub user: String,
-    /// What they call it; may be empty.
+    /// The name of the work. It may be empty.
     pub name: String,
-    /// When it will have ended at the latest, in milliseconds since the Unix epoch, if that is known.
+    /// The latest time at which the work will finish, in milliseconds since the Unix epoch, if
+    /// known.
     pub ends_by_ms: Option<u64>,
 }
 
 impl fmt::Display for Work {
-    /// `job 17 (ann, train.sh)`.
+    /// Formats the work like `job 17 (ann, train.sh)`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.id)?;
         match (self.user.as_str(), self.name.as_str()) {
@@ -130,21 +138,24 @@ impl fmt::Display for Work {
     }
 }
 
-/// Work that has no node yet.
+/// Pending work that has not been assigned a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WaitingWork {
-    /// What kind of work and which: `job 17`.
+    /// The kind and ID of the work, such as `job 17`.
     pub id: String,
-    /// The partition that it will most likely run in; empty: there are none.
+    /// The partition in which the work will most likely run. It is empty if the scheduler has no
+    /// partitions.
     pub partition: String,
-    /// Labels that its node must have.
+    /// The labels that the work requires on its node.
     pub node_labels: BTreeMap<String, String>,
-    /// How many of this kind wait and could run at the same time, like the tasks of an array.
+    /// The number of identical pending jobs that could run concurrently, such as the tasks of a job
+    /// array.
     pub count: u32,
-    /// Nodes that each of them needs; at least 1.
+    /// The number of nodes that each job needs, at least 1.
     pub nodes: u32,
-    /// GPUs that each of them needs on each node; 0: it does not say, and takes whole nodes.
+    /// The number of GPUs that each job needs per node. 0 means unspecified, and the job takes
+    /// whole nodes.
     pub gpus: u32,
-    /// It waits for something else than machines, and what that is.
+    /// The reason why more machines would not start this work, or `None` if they would.
     pub not_for_machines: Option<String>,
 }

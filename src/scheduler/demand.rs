@@ -2,67 +2,68 @@ use std::collections::BTreeMap;
 
 use super::{Snapshot, WaitingWork};
 
-/// Which work is a pool's.
+/// The properties of a pool that determine which pending work it can run.
 #[derive(Clone, Copy, Debug)]
 pub struct PoolWork<'a> {
-    /// The partition whose work it does; empty: any.
+    /// The partition that the pool serves. An empty string matches any partition.
     pub partition: &'a str,
-    /// The labels of its nodes.
+    /// The labels of the pool's nodes.
     pub node_labels: &'a BTreeMap<String, String>,
-    /// GPUs of each of its machines; 0: unknown.
+    /// The number of GPUs per machine, or 0 if unknown.
     pub gpus_per_node: u32,
-    /// Machines that it can have at most.
+    /// The pool's maximum number of machines.
     pub max_nodes: u32,
-    /// Those of them that could be there for waiting work: the others are busy.
+    /// The number of machines that could serve pending work: the maximum minus the busy ones.
     pub free_nodes: u32,
 }
 
-/// What waits for machines of a pool.
+/// A pool's demand from pending work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Demand {
-    /// Machines that the waiting work needs, beyond those that are busy.
+    /// The number of machines that the pending work needs, in addition to the busy ones.
     pub nodes: u32,
-    /// Jobs that wait for them.
+    /// The number of jobs that are waiting for machines.
     pub jobs: u32,
-    /// Jobs that wait for something else, by what that is.
+    /// The number of jobs that more machines would not help, by reason.
     pub others: BTreeMap<String, u32>,
 }
 
 impl PoolWork<'_> {
-    /// Whether the work is for this pool.
+    /// Returns whether the work's partition and required labels match this pool.
     pub fn fits(&self, work: &WaitingWork) -> bool {
         let in_partition = self.partition.is_empty() || work.partition == self.partition;
         let has = |(name, value): (&String, &String)| self.node_labels.get(name) == Some(value);
         in_partition && work.node_labels.iter().all(has)
     }
 
-    /// Why none of its machines could ever do the work.
+    /// Returns the reason why the work can never fit this pool, if any.
     fn too_large(&self, work: &WaitingWork) -> Option<String> {
         if work.nodes > self.max_nodes {
             return Some(format!("more nodes than the pool's maximum of {}", self.max_nodes));
         }
         let gpus = self.gpus_per_node;
-        (gpus > 0 && work.gpus > gpus).then(|| format!("more GPUs a node than the pool's {gpus}"))
+        (gpus > 0 && work.gpus > gpus).then(|| format!("more GPUs per node than the pool's {gpus}"))
     }
 
-    /// GPUs that one of this kind takes, with those that nobody else can use beside it.
+    /// Returns the total GPUs that one such job occupies. A job without a GPU count occupies whole
+    /// nodes.
     fn gpus_of(&self, work: &WaitingWork) -> u64 {
         let of_node = if work.gpus == 0 { self.gpus_per_node } else { work.gpus };
         u64::from(work.nodes.max(1)) * u64::from(of_node.max(1))
     }
 }
 
-/// What a pool was given so far.
+/// The pending work assigned to a pool so far.
 #[derive(Clone, Default)]
 struct Share {
     demand: Demand,
-    /// Work that leaves room for others, by the GPUs that each takes of a node.
+    /// The number of requests for part of a node, keyed by GPU count.
     parts: BTreeMap<u32, u32>,
     gpus: u64,
 }
 
 impl Share {
-    /// How many more of this kind the pool has machines for.
+    /// Returns how many more such jobs the pool has capacity for.
     fn room(&self, pool: &PoolWork<'_>, work: &WaitingWork) -> u32 {
         let all = u64::from(pool.free_nodes) * u64::from(pool.gpus_per_node.max(1));
         let room = all.saturating_sub(self.gpus) / pool.gpus_of(work);
@@ -80,14 +81,15 @@ impl Share {
         *nodes_with_room = nodes_with_room.saturating_add(nodes);
     }
 
-    fn leave(&mut self, why: String, count: u32) {
+    fn exclude(&mut self, why: String, count: u32) {
         let others = self.demand.others.entry(why).or_default();
         *others = others.saturating_add(count);
     }
 }
 
-/// How many machines the waiting work needs of each pool. Work that several pools can do goes to the first that has room, so
-/// that no machine is rented twice for it; what none has room for is left to the first.
+/// Returns the number of machines that each pool needs for the pending work. Work that matches
+/// several pools is assigned to the first with capacity, so that it is counted once. Work that
+/// exceeds all capacity is assigned to the first matching pool.
 pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
     let mut shares = vec![Share::default(); pools.len()];
     for work in &snapshot.waiting {
@@ -96,7 +98,7 @@ pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
             |at: usize| work.not_for_machines.clone().or_else(|| pools[at].too_large(work));
         let Some(first) = fitting().find(|at| why_not(*at).is_none()) else {
             for at in fitting() {
-                shares[at].leave(why_not(at).unwrap_or_default(), work.count);
+                shares[at].exclude(why_not(at).unwrap_or_default(), work.count);
             }
             continue;
         };
@@ -115,28 +117,29 @@ pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
     whole.collect()
 }
 
-/// Nodes for so many shares of each size: the largest first, and what still fits beside them (first-fit decreasing).
+/// Returns the number of nodes needed for `shares`, a count of requests by GPU size. It packs the
+/// largest requests first (first-fit decreasing).
 fn packed(shares: &BTreeMap<u32, u32>, gpus_per_node: u32) -> u32 {
-    // How many nodes have so many GPUs left.
+    // This maps a number of free GPUs to the count of nodes with that many free.
     let mut left: BTreeMap<u32, u32> = BTreeMap::new();
     let mut nodes: u32 = 0;
     for (&size, &count) in shares.iter().rev() {
         let mut waiting = count;
         while waiting > 0 {
             let room = left.range(size..).next_back().map(|(&room, &nodes)| (room, nodes));
-            let (room, of_those) = room.unwrap_or((gpus_per_node, u32::MAX));
-            // As many a node as fit.
-            let a_node = (room / size).max(1);
-            let used = waiting.div_ceil(a_node).min(of_those);
-            let placed = used.saturating_mul(a_node).min(waiting);
+            let (room, available) = room.unwrap_or((gpus_per_node, u32::MAX));
+            // Each node takes as many requests as fit.
+            let per_node = (room / size).max(1);
+            let used = waiting.div_ceil(per_node).min(available);
+            let placed = used.saturating_mul(per_node).min(waiting);
             match left.get_mut(&room) {
-                Some(free) if of_those != u32::MAX => *free -= used,
+                Some(free) if available != u32::MAX => *free -= used,
                 _ => nodes = nodes.saturating_add(used),
             }
             left.retain(|_, free| *free > 0);
-            let (full, rest) = (placed / a_node, placed % a_node);
+            let (full, rest) = (placed / per_node, placed % per_node);
             for (room_left, nodes) in [
-                (room.saturating_sub(size * a_node), full),
+                (room.saturating_sub(size * per_node), full),
                 (room.saturating_sub(size * rest), u32::from(rest > 0)),
             ] {
                 if room_left > 0 && nodes > 0 {
@@ -161,9 +164,8 @@ mod tests {
         WaitingWork { partition: "train".into(), count, nodes, gpus, ..WaitingWork::default() }
     }
 
-    /// Without it a pool would rent a machine for each small job, or too few for large ones.
     #[test]
-    fn work_becomes_machines() {
+    fn pending_work_is_bin_packed_into_node_demand() {
         let labels = BTreeMap::new();
         let pool = pool("train", &labels);
         for (work, expected) in [
@@ -182,12 +184,11 @@ mod tests {
         }
     }
 
-    /// Without it a pool would buy machines for work that they cannot help, or for another pool's.
     #[test]
-    fn only_work_that_waits_for_these_machines_counts() {
+    fn demand_excludes_blocked_oversized_and_other_pools_work() {
         let labels = BTreeMap::from([("gpu".to_owned(), "h100".to_owned())]);
         let pool = pool("train", &labels);
-        let held = "it is held by a person";
+        let held = "it is held by an operator";
         let elsewhere = WaitingWork { partition: "infer".into(), ..waiting(1, 1, 8) };
         let labelled = |value: &str| WaitingWork {
             node_labels: BTreeMap::from([("gpu".to_owned(), value.to_owned())]),
@@ -201,9 +202,8 @@ mod tests {
         assert_eq!(found.others, BTreeMap::from([(held.to_owned(), 3), (too_large, 1)]));
     }
 
-    /// Without it two pools of one cluster would each rent a machine for the same Pod.
     #[test]
-    fn work_that_two_pools_can_do_brings_machines_once() {
+    fn work_matching_two_pools_is_counted_once() {
         let labels =
             ["a100", "h100"].map(|gpu| BTreeMap::from([("gpu".to_owned(), gpu.to_owned())]));
         let pools = labels.each_ref().map(|labels| pool("", labels));
@@ -214,8 +214,12 @@ mod tests {
         };
         let of_h100 = WaitingWork { node_labels: labels[1].clone(), ..waiting(2, 1, 8) };
         assert_eq!(nodes(vec![waiting(4, 1, 8), of_h100]), [4, 2]);
-        assert_eq!(nodes(vec![waiting(14, 1, 8)]), [10, 4], "the first has no more room");
-        assert_eq!(nodes(vec![waiting(30, 1, 8)]), [20, 10], "more than both can have");
+        assert_eq!(nodes(vec![waiting(14, 1, 8)]), [10, 4], "the overflow goes to the second pool");
+        assert_eq!(
+            nodes(vec![waiting(30, 1, 8)]),
+            [20, 10],
+            "work beyond both pools' capacity goes to the first"
+        );
         assert_eq!(nodes(vec![waiting(88, 1, 1)]), [10, 1]);
     }
 }

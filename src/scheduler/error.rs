@@ -1,12 +1,13 @@
 use thiserror::Error;
 
-/// Why a scheduler did not do what it was asked.
+/// An error from a call to a scheduler.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SchedulerError {
-    /// It did not answer, or with nothing that can be used: later it may.
+    /// The scheduler was unreachable or sent an unusable response. A retry may succeed.
     #[error("{0}")]
     Failed(String),
-    /// It does not let us, or the request makes no sense to it. A person has to change something.
+    /// The scheduler rejected the request as unauthorized or invalid. An operator must fix the
+    /// cause.
     #[error("{0}")]
     Refused(String),
 }

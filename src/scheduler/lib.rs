@@ -1,15 +1,16 @@
-//! Schedulers that place work on the fleet's machines: what Navarch asks them and has them do.
+//! Integrations with workload schedulers, which run jobs and Pods on the fleet's machines.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `contract` | [`Scheduler`]: the questions; [`Snapshot`], [`SchedulerNode`], [`Work`], [`WaitingWork`]: the answers |
-//! | `demand` | [`demands`]: how many machines waiting work needs of each pool |
+//! | `contract` | the [`Scheduler`] trait and its results: [`Snapshot`], [`SchedulerNode`], [`Work`], [`WaitingWork`] |
+//! | `demand` | [`demands`]: how many machines each pool needs for pending work |
 //! | `error` | [`SchedulerError`] |
-//! | [`slurm`] | Slurm, by its REST API |
+//! | [`slurm`] | Slurm, through its REST API |
 //! | [`kubernetes`] | Kubernetes |
 //!
-//! Nothing here knows the fleet: the leader compares a snapshot with the fleet's nodes, and decides. Nothing here
-//! retries either: a call that failed is made again when the next snapshot still asks for it. So each call may come twice.
+//! This crate does not know the fleet: the leader compares each snapshot with the fleet's nodes and
+//! decides what to do. The crate does not retry either. The leader repeats a failed call if the
+//! next snapshot still requires it, so every call must be idempotent.
 
 mod contract;
 mod demand;

@@ -11,8 +11,9 @@ use navarch_store::{
 
 use super::{Host, Options};
 
-/// Adds the control loop that saves backups to `controllers`, if the configuration has a schedule, and tells at once if
-/// it could not work here: the replica may lead only when that is needed.
+/// Adds the backup controller to `controllers` if backups are scheduled. Warns at startup if
+/// backups would fail on this replica, which might otherwise go unnoticed until it becomes the
+/// leader.
 pub(super) fn add(
     controllers: ControllerSet,
     options: &Options,
@@ -20,14 +21,14 @@ pub(super) fn add(
     (replica, store): (&Replica, &FleetStore),
     outcomes: Arc<Outcomes>,
 ) -> ControllerSet {
-    let Some(config) = options.plugins.further.backup.clone().map(anchored) else {
+    let Some(config) = options.plugins.further.backup.clone().map(with_absolute_paths) else {
         return controllers;
     };
     let name = options.config.replica.name.clone();
     prepare(&config, &name, host, &outcomes);
     let (replica, store, spawner) = (replica.clone(), store.clone(), Arc::clone(&host.spawner));
     Arc::new(move || {
-        // A session is open, so the group is formed.
+        // Controllers are built within a leader session, so the group id is known.
         let group_id = replica.status().cluster_id.unwrap_or_default();
         let owner = Owner::new(&name, store.view().fleet.cluster_id(&group_id));
         let parts = BackupParts {
@@ -43,9 +44,10 @@ pub(super) fn add(
     })
 }
 
-/// With absolute paths: the command runs in another directory than this process.
-fn anchored(mut config: BackupConfig) -> BackupConfig {
-    // It fails for an empty path only, which the configuration refuses.
+/// Makes the paths in `config` absolute, because the backup command runs in a different working
+/// directory.
+fn with_absolute_paths(mut config: BackupConfig) -> BackupConfig {
+    // `absolute` fails only for an empty path, which configuration validation rejects.
     if let Ok(directory) = absolute(&config.directory) {
         config.directory = directory;
     }
@@ -60,20 +62,20 @@ fn anchored(mut config: BackupConfig) -> BackupConfig {
 fn prepare(config: &BackupConfig, replica: &str, host: &Host, outcomes: &Outcomes) {
     let (directory, replica) = (BackupDirectory::new(config), replica.to_owned());
     let program = config.command.first().cloned();
-    // The first backup waits for it.
+    // Holding the permit makes the first backup wait until the directory is prepared.
     let turn = Arc::clone(&outcomes.turns).try_acquire_owned();
     let prepare = move || {
         let _turn = turn;
         if let Err(error) = directory.prepare(&replica) {
-            tracing::warn!(%error, "this replica could save no backup");
+            tracing::warn!(%error, "this replica would not be able to save backups");
         }
         if let Some(program) = program
             && find_program(&program).is_none()
         {
-            tracing::warn!(program, "server.backup.command names no program that may be run here");
+            tracing::warn!(program, "server.backup.command is not an executable on this replica");
         }
     };
     if let Err(error) = host.spawner.thread("backup-prepare", Box::new(prepare)) {
-        tracing::warn!(%error, "the directory for backups was not looked at");
+        tracing::warn!(%error, "could not check the backup directory");
     }
 }

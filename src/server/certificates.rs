@@ -7,31 +7,32 @@ use navarch_connect::listener::{PublicCertificate, TlsError};
 use navarch_host::Clock;
 use tokio_util::sync::CancellationToken;
 
-/// Between two looks at the files.
-const EVERY: Duration = Duration::from_secs(10);
+/// The interval between checks for changed certificate files.
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The certificates of both ports, which may change while they are open.
+/// Reloads the TLS certificates of the API port and the peer port while they are serving.
 #[derive(Clone, Default)]
 pub(super) struct Certificates {
-    /// That of the public port.
+    /// The API port's certificate, if TLS is enabled.
     pub(super) public: Option<Arc<PublicCertificate>>,
-    /// What is wrong with changed files.
+    /// Errors from reloading changed files.
     pub(super) problems: CertificateProblems,
 }
 
 impl Certificates {
-    /// Reads that of the public port; the replica underneath has read the other.
+    /// Loads the API port's certificate. The Raft replica loads the peer certificate itself.
     pub(super) fn load(replica: &ReplicaConfig) -> Result<Self, TlsError> {
         let files = replica.public_tls.as_ref();
         let public = files.map(|files| PublicCertificate::load(&files.cert, &files.key));
         Ok(Self { public: public.transpose()?.map(Arc::new), ..Self::default() })
     }
 
-    /// Reads changed files until `stop`. Broken ones are told of, and those before stay in use.
+    /// Reloads changed certificate files until `stop` is canceled. Invalid files are reported, and
+    /// the previous certificate stays in use.
     pub(super) async fn follow(self, replica: Replica, timers: Clock, stop: CancellationToken) {
         let follow = async {
             loop {
-                timers.sleep(EVERY).await;
+                timers.sleep(RELOAD_INTERVAL).await;
                 if let Some(public) = &self.public {
                     self.note("server.tls", public.reload().map_err(|error| error.to_string()));
                 }
@@ -45,8 +46,8 @@ impl Certificates {
         if reloaded == Ok(true) {
             tracing::info!("{key}: the changed certificate is in use");
         }
-        if let Some(news) = self.problems.set(key, reloaded.err()) {
-            tracing::warn!("{news}");
+        if let Some(message) = self.problems.set(key, reloaded.err()) {
+            tracing::warn!("{message}");
         }
     }
 }

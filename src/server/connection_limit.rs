@@ -1,23 +1,25 @@
-//! How many connections of clients a replica takes.
+//! The limit on client connections to a replica.
 
 use navarch_store::FleetStore;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Open files that clients never get: those of the log, snapshots, other replicas, providers and SSH.
+/// File descriptors reserved for the log, snapshots, peers, providers and SSH.
 const RESERVED_FILES: usize = 1_000;
 
-/// Each client takes a file descriptor, and the usual soft limit is 1,024: takes what the hard limit allows.
+/// Raises the soft limit of open files to the hard limit, because each client needs a descriptor
+/// and the usual soft limit is 1,024.
 pub(super) fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if limit.current != limit.maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, "the limit of open files stays as it is");
+        tracing::warn!(%error, "failed to raise the limit of open files");
     }
 }
 
-/// The limit at each moment. It reads the limit of open files each time, so `prlimit` works without a restart.
+/// Returns a function that computes the current connection limit. It rereads the limit of open
+/// files on each call, so `prlimit` works without a restart.
 pub(super) fn of_fleet(store: FleetStore, spare: usize) -> impl Fn() -> usize {
     move || {
         let files = getrlimit(Resource::Nofile).current.and_then(|files| files.try_into().ok());
@@ -25,8 +27,9 @@ pub(super) fn of_fleet(store: FleetStore, spare: usize) -> impl Fn() -> usize {
     }
 }
 
-/// One connection for each node, because all agents may turn to one replica, and `spare` more for people and new nodes.
-/// A replica that cannot open a file stops, so a part of `files` is kept back: a quarter, if the limit is small.
+/// Allows one connection per node, because all agents may fail over to one replica, plus `spare`
+/// for operators and new nodes. A replica stops if it cannot open a file, so up to a quarter of
+/// `files` is reserved.
 fn limit(nodes: usize, spare: usize, files: usize) -> usize {
     nodes.saturating_add(spare).min(files - RESERVED_FILES.min(files / 4))
 }
@@ -44,17 +47,15 @@ mod tests {
 
     use super::*;
 
-    /// Without it agents could take the files that the log needs, or a small limit of open files could admit nobody.
     #[test]
-    fn open_files_are_kept_back() {
+    fn connection_limit_reserves_file_descriptors() {
         let of = |files| limit(130_000, 20_000, files);
         assert_eq!([64, 1_024, 65_536, 524_288].map(of), [48, 768, 64_536, 150_000]);
         assert_eq!(limit(usize::MAX, 1, usize::MAX), usize::MAX - RESERVED_FILES);
     }
 
-    /// Without it a fleet could have more agents than its replicas take connections.
     #[tokio::test]
-    async fn each_node_adds_a_connection() {
+    async fn connection_limit_grows_by_one_per_node() {
         let (store, _) = TestGroup::new().leading(1);
         let limit = of_fleet(store.clone(), 5);
         assert_eq!(limit(), 5);

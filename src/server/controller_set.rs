@@ -3,20 +3,21 @@ use std::sync::{Arc, OnceLock};
 use navarch_cluster::Replica;
 use navarch_config::SecretRules;
 use navarch_controllers::{
-    AlertSender, BuildChannels, BuildWebhook, ControllerParts, Notifiers, Providers,
+    AlertSender, BuildWebhook, ControllerParts, NotifierFactory, Notifiers, Providers,
 };
 use navarch_host::Clock;
-use navarch_notify::{AlertWebhook, Channels, Environment, Notifier, NotifyError};
+use navarch_notify::{AlertWebhook, Environment, NotificationTargets, Notifier, NotifyError};
 use navarch_provider::{CallCounts, registry::BuildContext};
 use navarch_scaling::{Autoscalers, metrics_source::Sources};
 use navarch_scheduler::SchedulerError;
 use navarch_store::{FleetStore, leader::ControllerSet, liveness::Liveness};
 use tokio_util::sync::CancellationToken;
 
-use super::{Options, booter::booter, clouds, host::Host, voters};
+use super::{Options, agent_launcher::booter, host::Host, providers, voters};
 
-/// Makes the controllers of each session. The clouds are built with the first one, since machines bear the
-/// id of the cluster, which a new group has not minted before and a restored one has from its snapshot.
+/// Returns the factory for each leader session's controllers. Providers are built in the first
+/// session, because they tag machines with the cluster id, which is not known until the group is
+/// formed or restored.
 pub(super) fn make(
     options: &Options,
     host: &Host,
@@ -37,7 +38,7 @@ pub(super) fn make(
     let own = options.config.replica.clone();
     let data_dir = options.data_dir.clone().unwrap_or_else(|| own.data_dir.clone());
     let plugins = options.plugins.clone();
-    let environment: Environment = super::doors::outbound_environment();
+    let environment: Environment = super::auth::outbound_environment();
     let notifier = plugins.notifier.clone();
     let rules = plugins.further.secrets.clone();
     let sent = (Arc::clone(&environment), rules.clone());
@@ -55,12 +56,12 @@ pub(super) fn make(
                 environment: Arc::clone(&environment),
                 own: plugins.providers.clone(),
             };
-            // A session is open, so the group is formed.
+            // Controllers are built within a leader session, so the group id is known.
             let group_id = replica.status().cluster_id.unwrap_or_default();
             let cluster_id = store.view().fleet.cluster_id(&group_id).to_owned();
-            let build = clouds::build(context, rules.clone());
+            let build = providers::build(context, rules.clone());
             let providers = Providers::built_by(build, cluster_id, clock.clone());
-            let ssh = clouds::ssh(&own, &data_dir, &replica, &clock);
+            let ssh = providers::ssh(&own, &data_dir, &replica, &clock);
             let providers = providers.with_ssh(ssh).delivering(delivery.clone());
             Arc::new(providers.counting(Arc::clone(&calls)))
         });
@@ -78,7 +79,8 @@ pub(super) fn make(
     })
 }
 
-/// Makes whoever is told of alerts, with what may be sent there.
+/// Returns a factory for the alert webhook that first checks whether its secrets may be sent to its
+/// URL.
 fn webhook(clock: Clock, (environment, rules): (Environment, SecretRules)) -> BuildWebhook {
     Arc::new(move |spec| {
         let secret_url = (!spec.url_env.is_empty()).then(|| environment(&spec.url_env)).flatten();
@@ -87,7 +89,7 @@ fn webhook(clock: Clock, (environment, rules): (Environment, SecretRules)) -> Bu
     })
 }
 
-/// Makes schedulers to which their token may be sent.
+/// Returns a scheduler factory that first checks whether the token may be sent to the scheduler.
 fn schedulers(
     clock: Clock,
     (environment, rules): (Environment, SecretRules),
@@ -98,14 +100,15 @@ fn schedulers(
     })
 }
 
-/// Makes workload systems whose headers may be sent to them.
+/// Returns a notifier factory that first checks whether the configured headers may be sent to the
+/// workload system.
 fn channels(
     clock: Clock,
     (environment, rules): (Environment, SecretRules),
     own: Option<Arc<dyn Notifier>>,
-) -> BuildChannels {
+) -> NotifierFactory {
     Box::new(move |spec| {
         rules.check_notifier(spec).map_err(NotifyError::Failed)?;
-        Channels::build(spec, &clock, &environment, own.as_ref())
+        NotificationTargets::build(spec, &clock, &environment, own.as_ref())
     })
 }

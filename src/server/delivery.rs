@@ -1,4 +1,4 @@
-//! What new machines are told of this group.
+//! The server addresses, CA and join key that new instances need to join this group.
 
 use std::{fs, sync::Arc};
 
@@ -10,7 +10,7 @@ use x509_parser::pem::Pem;
 
 use super::Options;
 
-/// How the agents of new machines find this group, and are let in.
+/// Returns the settings with which agents on new instances find this group and authenticate.
 pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
     let replica = replica.clone();
     let servers = move || {
@@ -18,13 +18,14 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
         let addresses = replicas.map(|one| one.public_address);
         addresses.filter(|address| !address.is_empty()).collect()
     };
-    let ca = private_authority(&options.config.replica).unwrap_or_default();
+    let ca = private_ca(&options.config.replica).unwrap_or_default();
     let group = GroupAddress { servers: Arc::new(servers), ca: ca.into() };
     let key_is_local = options.plugins.further.join_key.is_none();
     AgentDelivery { group: Some(group), join_key: join_key(options), key_is_local }
 }
 
-/// The group's key for the proofs of machines. A replica that is its whole group makes one by itself; others need the same file.
+/// Returns the key from which launch credentials are derived. A single-replica group generates a
+/// key if none is configured. Larger groups need the same file on every replica.
 pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
     let replica = &options.config.replica;
     let path = match &options.plugins.further.join_key {
@@ -37,7 +38,7 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
                 return None;
             }
             if let Err(error) = JoinKey::make(&path) {
-                tracing::warn!(path = %path.display(), %error, "there is no key to admit new machines by");
+                tracing::warn!(path = %path.display(), %error, "failed to create the join key for new instances");
             }
             path
         }
@@ -45,26 +46,29 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
     match JoinKey::load(&path) {
         Ok(key) => Some(key),
         Err(error) => {
-            tracing::error!(path = %path.display(), %error, "cluster.join_key cannot be used: new machines are not admitted by it");
+            tracing::error!(path = %path.display(), %error, "cluster.join_key cannot be used: new instances cannot register with launch \
+                 credentials");
             None
         }
     }
 }
 
-/// The authority that agents have to be told of: that of the replicas, if it signed the public certificate as well.
-fn private_authority(replica: &ReplicaConfig) -> Option<String> {
+/// Returns the private CA that agents must trust: the peer CA, if it also issued the API
+/// certificate.
+fn private_ca(replica: &ReplicaConfig) -> Option<String> {
     let (public, peers) = replica.public_tls.as_ref().zip(replica.tls.as_ref())?;
     let ca = fs::read_to_string(&peers.ca).ok()?;
     is_issued_by(&fs::read(&public.cert).ok()?, ca.as_bytes()).then_some(ca)
 }
 
-/// Whether one of `authorities` issued the first certificate of `chain`. There are two while the authority is changed.
+/// Returns whether a CA in `authorities` issued the first certificate of `chain`. The file holds
+/// two CAs during a rotation.
 fn is_issued_by(chain: &[u8], authorities: &[u8]) -> bool {
     let Some((issuer, _)) = names(chain).next() else { return false };
     names(authorities).any(|(_, subject)| subject == issuer)
 }
 
-/// The issuer and the subject of each certificate in a PEM file.
+/// Returns the issuer and subject of each certificate in a PEM file.
 fn names(file: &[u8]) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     Pem::iter_from_buffer(file).map_while(Result::ok).filter_map(|pem| {
         let certificate = pem.parse_x509().ok()?;
@@ -78,9 +82,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it machines that are bought while the authority is changed would trust no replica.
     #[test]
-    fn every_authority_of_the_file_counts() {
+    fn issuer_is_matched_against_every_ca_in_the_bundle() {
         let [old, new] = ["old", "new"].map(|name| {
             let mut params = CertificateParams::default();
             params.distinguished_name.push(DnType::CommonName, name);

@@ -3,28 +3,29 @@ use std::sync::Arc;
 use navarch_cluster::{FatalHook, Limits, StorageKind};
 use navarch_host::{Clock, Network, Spawner, SystemNetwork, SystemSpawner};
 
-/// What a replica stands on. A simulation brings its own; everybody else takes the machine's.
+/// The clocks, network, storage and task spawner that a replica runs on. Simulations replace the
+/// system defaults.
 #[derive(Clone)]
 pub struct Host {
-    /// The fleet's time.
+    /// The clock for fleet logic.
     pub clock: Clock,
-    /// The time of connections, disks and peers.
+    /// The clock for connection, disk and peer timeouts.
     pub timers: Clock,
-    /// Tasks, threads and runtimes.
+    /// Starts tasks, threads and runtimes.
     pub spawner: Arc<dyn Spawner>,
-    /// How clients and peers reach it, and it its peers. Clouds, notifiers and metrics are reached over the
-    /// machine's network whatever is given here.
+    /// The network for client and peer connections. Providers, notifiers and metrics sources always
+    /// use the real network.
     pub network: Arc<dyn Network>,
-    /// Where the log is kept.
+    /// The storage backend of the Raft log.
     pub storage: StorageKind,
-    /// Bounds on what is held in memory and sent at once.
+    /// Limits on memory use and message sizes.
     pub limits: Limits,
-    /// What happens at a fault that the replica must not survive.
+    /// Called on a fatal error, after which the replica must not continue.
     pub fatal: FatalHook,
 }
 
 impl Host {
-    /// This machine. Within a tokio runtime only.
+    /// Returns a host that uses the real system. Must be called within a Tokio runtime.
     pub fn system() -> Self {
         let timers = Clock::system();
         Self {

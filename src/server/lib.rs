@@ -1,26 +1,26 @@
-//! Composition root: the only file that knows every layer. It puts one replica together, serves until it is
-//! told to stop, and takes it apart in an order that loses no call: hand leadership over, close the port,
-//! stop the log.
+//! The composition root, and the only module that depends on every layer. It assembles a replica,
+//! serves until stopped, and shuts down in an order that loses no call: transfer leadership, close
+//! the port, stop the log.
 
+mod agent_launcher;
+mod auth;
 mod backup;
-mod booter;
 mod certificates;
-mod clouds;
 mod connection_limit;
 mod controller_set;
 mod delivery;
-mod doors;
 mod host;
 mod local_admin;
 mod metrics;
 mod options;
 mod plugins;
+mod providers;
 mod runtimes;
 mod seed;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use navarch_api::{Api, ApiParts, Dispatcher, RelayedCalls, TokenGate};
+use navarch_api::{Api, ApiParts, Dispatcher, RelayedCalls, TokenAuthorizer};
 use navarch_cluster::{Leadership, Replica, ReplicaParts, StartError, StopReason};
 use navarch_config::{MetricsAccess, ReplicaConfig};
 use navarch_connect::{
@@ -48,56 +48,58 @@ pub use self::{
     plugins::{PluginError, Plugins},
 };
 
-/// How long a stopping leader tries to hand over.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a stopping leader tries to transfer leadership.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Why a replica stopped.
+/// An error that stopped a replica or prevented it from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// The public port could not be opened.
+    /// The API port could not be opened.
     #[error(transparent)]
     Listen(#[from] ListenError),
-    /// The public port's certificate cannot be used.
+    /// The API port's certificate cannot be used.
     #[error("server.tls: {0}")]
     Tls(#[from] TlsError),
-    /// The replica could not start.
+    /// The Raft replica could not start.
     #[error(transparent)]
     Start(#[from] StartError),
     /// The configured health policy does not compile.
     #[error("health policy: {0}")]
     Policy(#[from] PolicyError),
-    /// A token for agents without one for operators would leave everything else open.
+    /// An agent token is set without an operator token, which would leave the operator API
+    /// unauthenticated.
     #[error(
-        "NAVARCH_AGENT_TOKEN is set and NAVARCH_AUTH_TOKEN is not: everybody would be an operator; set both, or server.require_token"
+        "NAVARCH_AGENT_TOKEN is set and NAVARCH_AUTH_TOKEN is not: every caller would be an \
+         operator; set both, or server.require_token"
     )]
     AgentTokenAlone,
-    /// What the embedding program brought along cannot be used.
+    /// The embedding application's plugins are invalid.
     #[error(transparent)]
     Plugins(#[from] PluginError),
-    /// The replica stopped by itself.
+    /// The replica stopped without being asked to.
     #[error("{0}")]
     Stopped(StopReason),
-    /// The built-in service descriptions do not fit together.
+    /// The method table could not be built from the built-in protobuf descriptors.
     #[error("service descriptors: {0}")]
     Methods(#[from] MethodTableError),
-    /// The built-in service descriptions do not fit together.
+    /// The event stream could not be set up from the built-in protobuf descriptors.
     #[error("{0}")]
     Events(#[from] tonic::Status),
-    /// The built-in service descriptions do not fit together.
+    /// The reflection service could not be built from the built-in protobuf descriptors.
     #[error("reflection: {0}")]
     Reflection(#[from] tonic_reflection::server::Error),
 }
 
-/// Runs one replica until `stop` is cancelled.
+/// Runs one replica until `stop` is canceled.
 ///
 /// # Errors
 ///
-/// If it cannot start, or cannot go on.
+/// Fails if the replica cannot start, or stops unexpectedly.
 pub async fn run(options: Options, stop: CancellationToken) -> Result<(), ServerError> {
     Server::start(options).await?.serve(stop).await
 }
 
-/// One replica that has been started and waits to be served.
+/// A started replica that is not serving clients yet.
 pub struct Server {
     assembly: Assembly,
     listener: Listener,
@@ -105,15 +107,15 @@ pub struct Server {
 }
 
 impl Server {
-    /// Opens the port and the data directory, and joins or forms a group. Clients are answered once the replica is
-    /// served, and no sooner; it has to be, for that also ends it.
+    /// Opens the API port and the data directory, and joins or forms a group. Always call `serve`
+    /// afterward: it starts handling client requests and also shuts the replica down.
     ///
     /// # Errors
     ///
-    /// If it cannot start.
+    /// Fails if the options are invalid or the replica cannot start.
     pub async fn start(mut options: Options) -> Result<Self, ServerError> {
         Policy::compile(&options.config.fleet.policy_yaml, 0)?;
-        let tokens = doors::tokens();
+        let tokens = auth::tokens();
         let access = options.plugins.further.access;
         if tokens.agent.is_some() && tokens.operator.is_none() && !access.require_token {
             return Err(ServerError::AgentTokenAlone);
@@ -125,7 +127,7 @@ impl Server {
         if let Some(clock) = options.plugins.clock.clone() {
             host.clock = clock;
         }
-        // The port first: when it is taken, nothing else must have happened.
+        // The port is bound first, so that a port conflict has no side effects.
         let certificates = Certificates::load(&options.config.replica)?;
         let listener = listener_config(&options.config.replica, &certificates)?;
         let spare = listener.max_connections;
@@ -151,62 +153,63 @@ impl Server {
         let store = FleetStore::new(Arc::new(replica.clone()), views, host.clock.clone());
         let listener = listener.with_limit(connection_limit::of_fleet(store.clone(), spare));
         let connections = listener.counts();
-        let around = Around { relayed: &relayed, connections, autoscalers, certificates };
-        let assembly = Assembly::new(&options, host, (replica, store), around)?;
+        let components =
+            AssemblyParts { relayed: &relayed, connections, autoscalers, certificates };
+        let assembly = Assembly::new(&options, host, (replica, store), components)?;
         Ok(Self { assembly, listener, name: options.config.replica.name })
     }
 
-    /// Where it listens for clients; the port that the system chose, if the configuration has port 0.
+    /// Returns the address of the API port, with the assigned port if the configured port is 0.
     pub fn address(&self) -> SocketAddr {
         self.listener.address()
     }
 
-    /// Who leads, as this replica knows it.
+    /// Returns a receiver for this replica's view of the current leader.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.assembly.replica.leadership()
     }
 
-    /// Answers clients until `stop` is cancelled, then hands over and stops.
+    /// Serves clients until `stop` is canceled, then transfers leadership and shuts down.
     ///
     /// # Errors
     ///
-    /// If the replica cannot go on.
+    /// Fails if the replica stops unexpectedly.
     pub async fn serve(self, stop: CancellationToken) -> Result<(), ServerError> {
         tracing::info!(replica = self.name, address = %self.address(), "serving");
         self.assembly.serve(self.listener, stop).await
     }
 }
 
-/// The public port as the file has it.
+/// Builds the listener configuration for the API port.
 fn listener_config(
     replica: &ReplicaConfig,
     certificates: &Certificates,
 ) -> Result<ListenerConfig, TlsError> {
     let mut config = ListenerConfig::new(&replica.address);
     config.tls = certificates.public.as_ref().map(PublicCertificate::server_config).transpose()?;
-    if doors::tokens().operator.is_some() && replica.speaks_in_the_clear() {
+    if auth::tokens().operator.is_some() && replica.speaks_in_the_clear() {
         let address = &replica.address;
-        tracing::warn!(%address, "tokens travel in the clear: set server.tls.cert and server.tls.key");
+        tracing::warn!(%address, "tokens are sent unencrypted: set server.tls.cert and server.tls.key");
     }
     Ok(config)
 }
 
-/// What else a replica is put together from.
-struct Around<'a> {
+/// The remaining components needed to assemble a replica.
+struct AssemblyParts<'a> {
     relayed: &'a RelayedCalls,
     connections: Arc<ListenerCounts>,
     autoscalers: Autoscalers,
     certificates: Certificates,
 }
 
-/// A replica, put together.
+/// A fully assembled replica with its background tasks.
 struct Assembly {
     host: Host,
     replica: Replica,
     bridge: Bridge,
-    /// Ends waits, streams and the listener.
+    /// Canceled first on shutdown, to end long polls, streams and the listener.
     closing: CancellationToken,
-    /// Ends the background tasks, once no call needs them any more.
+    /// Canceled after all calls have finished, to stop the background tasks.
     stopping: CancellationToken,
     tasks: Vec<TaskHandle>,
 }
@@ -216,7 +219,7 @@ impl Assembly {
         options: &Options,
         host: Host,
         (replica, store): (Replica, FleetStore),
-        Around { relayed, connections, autoscalers, certificates }: Around<'_>,
+        AssemblyParts { relayed, connections, autoscalers, certificates }: AssemblyParts<'_>,
     ) -> Result<Self, ServerError> {
         let config = &options.config;
         let closing = CancellationToken::new();
@@ -234,11 +237,11 @@ impl Assembly {
             autoscalers: autoscalers.clone(),
             spawner: Arc::clone(&host.spawner),
         });
-        api.set_providers(clouds::for_people(options, &host));
+        api.set_providers(providers::for_operators(options, &host));
         let (services, keep_health) = navarch_api::services(&api, stopping.clone())?;
         relayed.connect(Arc::clone(&api));
         let dispatcher = Dispatcher::new(Arc::clone(&api), services, &host.spawner);
-        let gate = doors::gate(&api, options, certificates.problems.clone());
+        let gate = auth::gate(&api, options, certificates.problems.clone());
         let bridge = bridge((&api, gate), options, (dispatcher, &host), closing.clone())?;
         let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
         let sampled = (Arc::clone(&heartbeats), autoscalers.clone());
@@ -299,22 +302,23 @@ impl Assembly {
         }
     }
 
-    /// Gives leadership away while the port is still open, so that no call meets a leaderless group longer
-    /// than the hand-over takes.
+    /// Transfers leadership while the API port is still open, so that calls wait only for the
+    /// transfer and not for an election.
     async fn transfer_leadership(&self) {
         let replica = &self.replica;
         if replica.leadership().borrow().local && voters(replica) > 1 {
-            let deadline = self.host.clock.now() + HAND_OVER_TIMEOUT;
+            let deadline = self.host.clock.now() + TRANSFER_TIMEOUT;
             if let Err(error) = replica.transfer_leader(None, deadline).await {
-                tracing::warn!(%error, "leadership was not handed over; the others will elect");
+                tracing::warn!(%error, "failed to transfer leadership; the other replicas will hold an election");
             }
         }
     }
 }
 
-/// What leads from the port to `routes`, and to what is no call: probes and the journal's event stream.
+/// Builds the API port's service: the RPC methods, probes, event stream, binary download and web
+/// UI.
 fn bridge(
-    (api, gate): (&Arc<Api>, Arc<TokenGate>),
+    (api, gate): (&Arc<Api>, Arc<TokenAuthorizer>),
     options: &Options,
     (dispatcher, host): (Dispatcher, &Host),
     stopping: CancellationToken,
@@ -342,7 +346,7 @@ fn bridge(
 const SERVICES: [&str; 3] =
     ["navarch.ControlPlaneService", "navarch.OperatorService", "navarch.ReplicaService"];
 
-/// The replica of `options` as the group knows it.
+/// Converts `options` to the configuration of the Raft replica.
 #[doc(hidden)]
 pub fn cluster_config(options: &Options) -> navarch_cluster::ReplicaConfig {
     let replica = &options.config.replica;
@@ -376,7 +380,7 @@ fn voters(replica: &Replica) -> usize {
     replica.status().replicas.iter().filter(|replica| replica.voter).count()
 }
 
-/// Waits until the replica stops by itself.
+/// Waits until the Raft replica stops, and returns the reason.
 async fn stopped(replica: &Replica) -> StopReason {
     let mut stopped = replica.stopped();
     match stopped.wait_for(Option::is_some).await {

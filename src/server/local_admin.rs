@@ -1,5 +1,6 @@
-//! The way in for whoever can read a replica's data directory, who owns the state anyway: a token that admits to everything, new at
-//! each start, and valid at this replica alone.
+//! The local admin token, which gives full access to anyone who can read the replica's data
+//! directory and thus already controls its state. The token is regenerated on each start and is
+//! valid only on this replica.
 
 use std::{
     fs::{self, OpenOptions},
@@ -12,10 +13,11 @@ use secrecy::SecretString;
 
 use super::Options;
 
-/// The file in the data directory.
+/// The name of the token file in the data directory.
 const FILE: &str = "admin.token";
 
-/// The token and the replica's name; none: it could not be kept, or the replica keeps nothing on this machine's disk.
+/// Generates and saves the local admin token, and returns it with the replica's name. Returns
+/// `None` if there is no data directory or the write fails.
 pub(super) fn token(options: &Options) -> Option<(SecretString, String)> {
     let replica = &options.config.replica;
     let directory = options.data_dir.as_ref().unwrap_or(&replica.data_dir);
@@ -28,13 +30,14 @@ pub(super) fn token(options: &Options) -> Option<(SecretString, String)> {
         Ok(()) => Some((secret.into(), replica.name.clone())),
         Err(error) => {
             let path = directory.join(FILE);
-            tracing::warn!(path = %path.display(), %error, "there is no token for whoever can read it");
+            tracing::warn!(path = %path.display(), %error, "failed to write the local admin token");
             None
         }
     }
 }
 
-/// For the owner's eyes alone from the first byte on.
+/// Writes the token file atomically. The file is readable only by its owner from the moment it is
+/// created.
 fn write(directory: &Path, secret: &str) -> io::Result<()> {
     let (path, new) = (directory.join(FILE), directory.join("admin.token.new"));
     let _ = fs::remove_file(&new);

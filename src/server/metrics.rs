@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 
 use super::host::Host;
 
-/// The sources of pools' figures, those of the embedding program last.
+/// Returns the pool metrics sources: the built-in ones, followed by those of the embedding
+/// application.
 pub(super) fn sources(
     host: &Host,
     heartbeats: Arc<Heartbeats>,
@@ -19,14 +20,14 @@ pub(super) fn sources(
     rules: SecretRules,
 ) -> Arc<Sources> {
     let (clock, spawner) = (host.clock.clone(), Arc::clone(&host.spawner));
-    let environment: Environment = super::doors::outbound_environment();
+    let environment: Environment = super::auth::outbound_environment();
     let prometheus = Prometheus::new(clock.clone(), spawner, environment).sending_by(rules);
-    let built_in = metrics_source::built_in_beside(heartbeats, prometheus, clock);
+    let built_in = metrics_source::built_in_with(heartbeats, prometheus, clock);
     Arc::new(own.iter().fold(built_in, |all, source| all.with(Arc::clone(source))))
 }
 
-/// While another replica leads, takes the samples that the autoscaler would take here, by the digests of the
-/// log: so that a new leader knows a pool's last minutes, and a predictive strategy need not wait for them.
+/// Samples pool utilization from the log's liveness digests while this replica is a follower. After
+/// an election, a predictive autoscaler then already has the last minutes of history.
 pub(super) async fn follow(
     store: FleetStore,
     (heartbeats, autoscalers): (Arc<Heartbeats>, Autoscalers),

@@ -4,28 +4,28 @@ use navarch_config::{Config, ConfigError, ReplicaConfig};
 
 use super::{Host, Plugins};
 
-/// What one replica is started with.
+/// The options for starting a replica.
 #[derive(Clone)]
 pub struct Options {
-    /// The configuration file.
+    /// The parsed configuration file.
     pub config: Config,
-    /// Takes the place of the file's `cluster.data_dir`.
+    /// Overrides `cluster.data_dir` in the configuration.
     pub data_dir: Option<PathBuf>,
-    /// Form a new group.
+    /// Whether to form a new group.
     pub bootstrap: bool,
-    /// What the embedding program brings along.
+    /// Extensions supplied by the embedding application.
     pub plugins: Plugins,
-    /// What it stands on; none: this machine.
+    /// The environment to run on, or `None` for the real system.
     pub host: Option<Host>,
 }
 
 impl Options {
-    /// All that the configuration file at `path` says. A [`Config`] has no place for some of it, like `server.backup`, which is in
-    /// `plugins`: add to these, and do not replace them.
+    /// Loads the configuration file at `path`. Settings that [`Config`] cannot hold, such as
+    /// `server.backup`, are stored in `plugins`, so extend that field instead of replacing it.
     ///
     /// # Errors
     ///
-    /// [`ConfigError`], with every problem found and its place.
+    /// Returns a [`ConfigError`] that lists every problem and its location.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
         let (config, further) = navarch_config::load_whole(path.as_ref())?;
         let mut options = Self::new(config);
@@ -33,13 +33,13 @@ impl Options {
         Ok(options)
     }
 
-    /// As the configuration says, with nothing of one's own.
+    /// Creates options from `config`, without plugins.
     pub fn new(config: Config) -> Self {
         Self { config, data_dir: None, bootstrap: false, plugins: Plugins::default(), host: None }
     }
 }
 
-/// Puts the port that the system chose in the place of a port 0 wherever this replica tells its public address.
+/// Replaces port 0 in the replica's public addresses with the port that the system assigned.
 pub(super) fn settle_port(config: &mut ReplicaConfig, port: u16) {
     for address in
         [&mut config.address, &mut config.external_address, &mut config.advertise_address]

@@ -1,21 +1,24 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use navarch_config::{BackupConfig, Further};
+use navarch_config::{BackupConfig, ExtraConfig};
 use navarch_host::Clock;
 use navarch_notify::{InstanceObserver, NodeHealthObserver, Notifier, Observers};
 use navarch_proto::fleet::ProviderSpec;
 use navarch_provider::{CustomProviders, Provider};
 use navarch_scaling::{
-    Autoscaler, Autoscalers, CustomNameError, check_own_name, metrics_source::MetricsSource,
+    Autoscaler, Autoscalers, CustomNameError, check_custom_name, metrics_source::MetricsSource,
 };
 
-/// What a program that embeds a replica brings along, beside what the configuration can name. Everything here is
-/// asked by the acting leader, so all replicas of a group should bring the same. Where one does not, it says so
-/// while it leads: a pool without its provider is held with the reason, a figure without its source is missing,
-/// and a pool without its autoscaler goes by the configured strategy.
+/// Extensions that an embedding application adds to a replica. Only the leader calls them, so all
+/// replicas of a group should have the same plugins.
 ///
-/// The documentation of this crate shows how they are used. A part that panics, or has no answer to a call in
-/// time, is as good as absent: its pool holds, its figure is missing, its order is asked again, and the reason says so.
+/// A leader that lacks a plugin reports it. A pool without its provider pauses launches and shows
+/// the reason, a metric without its source has no data, and a pool without its autoscaler uses the
+/// configured strategy.
+///
+/// A plugin that panics or times out is treated as absent: its pool holds its size, its metric has
+/// no data, or its launch request is retried, and the reason is reported. See the crate
+/// documentation for examples.
 #[derive(Clone, Default)]
 pub struct Plugins {
     autoscalers: BTreeMap<String, Arc<dyn Autoscaler>>,
@@ -24,46 +27,47 @@ pub struct Plugins {
     pub(super) notifier: Option<Arc<dyn Notifier>>,
     pub(super) observers: Observers,
     pub(super) clock: Option<Clock>,
-    /// What the file says that the options have no other place for.
-    pub(super) further: Further,
+    /// Settings from the configuration file that have no other field in the options.
+    pub(super) further: ExtraConfig,
 }
 
-/// Why a replica does not start with what its program brought along.
+/// An invalid plugin set, which prevents the replica from starting.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PluginError {
-    /// A name that could be mistaken.
+    /// A plugin's name is invalid or could be confused with a built-in name.
     #[error(transparent)]
     Name(#[from] CustomNameError),
-    /// Two sources could not be told apart.
+    /// Two metrics sources have the same name.
     #[error("two metrics sources are named {0:?}; rename one")]
     SameSource(String),
 }
 
 impl Plugins {
-    /// Has `autoscaler` decide for the pool of that name, in place of its configured strategy. Limits, cooldown,
-    /// hold and pause stay in force. Its name begins with `x-`.
+    /// Uses `autoscaler` for `pool` instead of the configured strategy. Size limits, cooldowns,
+    /// manual targets and pauses still apply. The autoscaler's name must start with `x-`.
     #[must_use]
     pub fn autoscaler(mut self, pool: &str, autoscaler: Arc<dyn Autoscaler>) -> Self {
         self.autoscalers.insert(pool.to_owned(), autoscaler);
         self
     }
 
-    /// Has `source` asked for pools' figures: where a pool's `metrics.order` names it, or after the built-in ones for
-    /// a pool without an order. Its name begins with `x-`.
+    /// Adds a pool metrics source. It is queried at its position in a pool's `metrics.order`, or
+    /// after the built-in sources if the pool sets no order. The source's name must start with
+    /// `x-`.
     #[must_use]
     pub fn metrics_source(mut self, source: Arc<dyn MetricsSource>) -> Self {
         self.metrics.push(source);
         self
     }
 
-    /// Has `provider` rent machines for the configured provider of that name, whose `type` must be `custom`.
+    /// Uses `provider` for the configured provider `name`, whose `type` must be `custom`.
     #[must_use]
     pub fn provider(self, name: &str, provider: Arc<dyn Provider>) -> Self {
         self.provider_built_by(name, move |_| Ok(Arc::clone(&provider)))
     }
 
-    /// The same with a provider that is made of what the configuration has under its name, and made again when
-    /// that changes. An error holds the pools that need it, with the reason.
+    /// Builds the custom provider `name` from its configuration, and rebuilds it when that changes.
+    /// If `build` fails, the pools that use the provider pause launches and show the error.
     #[must_use]
     pub fn provider_built_by(
         mut self,
@@ -74,57 +78,57 @@ impl Plugins {
         self
     }
 
-    /// Has the workload system told through `notifier` where the configuration's `server.notifier.type` is
-    /// `custom`.
+    /// Uses `notifier` to notify the workload system when `server.notifier.type` is `custom`.
     #[must_use]
     pub fn notifier(mut self, notifier: Arc<dyn Notifier>) -> Self {
         self.notifier = Some(notifier);
         self
     }
 
-    /// Has `observer` told of changes of nodes' health.
+    /// Adds an observer that is notified when a node's health changes.
     #[must_use]
     pub fn health_observer(mut self, observer: Arc<dyn NodeHealthObserver>) -> Self {
         self.observers.health.push(observer);
         self
     }
 
-    /// Has `observer` told of stale instances and of others that failed.
+    /// Adds an observer that is notified of stale and failed instances.
     #[must_use]
     pub fn instance_observer(mut self, observer: Arc<dyn InstanceObserver>) -> Self {
         self.observers.instances.push(observer);
         self
     }
 
-    /// Has the fleet live by `clock`: the time in the log, periods of the control loops, time-outs of nodes,
-    /// instances and calls. Raft goes on by the system's time, and so do the sockets: a group keeps its leader and
-    /// its disk takes its time however the fleet's clock is moved.
+    /// Uses `clock` for fleet logic: log time, controller intervals, and the timeouts of nodes,
+    /// instances and calls. Raft and sockets keep using system time, so moving this clock does not
+    /// affect leadership or disk I/O.
     ///
-    /// Move a fake clock in steps, shorter than the time-outs of whoever has to be heard, and make a call between
-    /// them: the log and its disk take real time, so what a step sets off may be in force only after a later one.
+    /// Advance a fake clock in steps shorter than the heartbeat timeouts, and make a call between
+    /// steps. The log and disk take real time, so the effects of one step may appear only after a
+    /// later one.
     #[must_use]
     pub fn clock(mut self, clock: Clock) -> Self {
         self.clock = Some(clock);
         self
     }
 
-    /// Has the group saved by that schedule while this replica leads. [`Options::load`](super::Options::load) takes it from
-    /// the configuration file.
+    /// Saves backups on `schedule` while this replica is the leader.
+    /// [`Options::load`](super::Options::load) sets the schedule from the configuration file.
     #[must_use]
     pub fn backup(mut self, schedule: BackupConfig) -> Self {
         self.further.backup = Some(schedule);
         self
     }
 
-    /// Which autoscaler each pool goes by.
+    /// Returns the custom autoscalers by pool, after validating their names.
     pub(super) fn autoscalers(&self) -> Result<Autoscalers, PluginError> {
         Ok(Autoscalers::new(self.autoscalers.clone())?)
     }
 
-    /// The own sources, with names that can be told apart.
+    /// Returns the custom metrics sources, after checking that their names are valid and unique.
     pub(super) fn metrics(&self) -> Result<&[Arc<dyn MetricsSource>], PluginError> {
         for (place, source) in self.metrics.iter().enumerate() {
-            check_own_name("metrics source", source.name())?;
+            check_custom_name("metrics source", source.name())?;
             if self.metrics[..place].iter().any(|other| other.name() == source.name()) {
                 return Err(PluginError::SameSource(source.name().to_owned()));
             }

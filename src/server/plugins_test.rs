@@ -33,17 +33,16 @@ impl Autoscaler for Named {
     }
 }
 
-/// Without it a replica would start and lead with a source or an autoscaler that nobody can name.
 #[test]
-fn what_cannot_be_told_apart_is_refused() {
+fn invalid_or_duplicate_plugin_names_are_rejected() {
     let source = |name| Plugins::default().metrics_source(Arc::new(Named(name)));
     assert_eq!(source("x-jobs").metrics().unwrap().len(), 1);
     let refused = source("heartbeats").metrics().err().unwrap().to_string();
-    assert!(refused.contains(r#"metrics source "heartbeats": a name of your own is `x-`"#));
+    assert!(refused.contains(r#"metrics source "heartbeats": a custom name must be `x-`"#));
     let twice = source("x-jobs").metrics_source(Arc::new(Named("x-jobs")));
     assert_eq!(twice.metrics().err(), Some(PluginError::SameSource("x-jobs".to_owned())));
     let named = |name| Plugins::default().autoscaler("training", Arc::new(Named(name)));
     assert!(named("reactive").autoscalers().is_err());
     let autoscalers = named("x-own").autoscalers().unwrap();
-    assert_eq!(autoscalers.own_name("training"), Some("x-own"));
+    assert_eq!(autoscalers.custom_name("training"), Some("x-own"));
 }

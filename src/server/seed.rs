@@ -4,12 +4,12 @@ use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, proposal::Kind};
 use navarch_store::{Author, FleetStore, ProposeError};
 use tokio_util::sync::CancellationToken;
 
-/// Pause before the first configuration is proposed again.
+/// The delay before the initial configuration is proposed again.
 const SEED_RETRY: Duration = Duration::from_millis(500);
-/// How long one attempt to propose it may take.
+/// The timeout for one attempt to propose the initial configuration.
 const SEED_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Gives a new group its first configuration, until `stop`.
+/// Applies the initial configuration to a new group, unless `stop` is canceled first.
 pub(super) async fn seed(
     store: FleetStore,
     spec: FleetSpec,
@@ -19,8 +19,8 @@ pub(super) async fn seed(
     stop.run_until_cancelled(propose(store, spec, replica)).await;
 }
 
-/// Gives a new group the configuration of the file that its first leader was started with. Later files
-/// change nothing by themselves; this replica says so when its own differs.
+/// Proposes `spec` if this replica becomes the leader of a group that has no configuration. If the
+/// group has one, only logs a warning when it differs from `spec`.
 async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
     let author = Author::caller(format!("replica:{replica}"));
     loop {
@@ -32,8 +32,8 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
                 tracing::warn!(
                     differences = changes.len(),
                     first = changes[0],
-                    "this replica's file differs from the fleet's configuration, which is served; \
-                     `navarch apply` changes it"
+                    "this replica's file differs from the fleet's configuration, which remains \
+                     in effect; run `navarch apply` to change it"
                 );
             }
             return;
@@ -46,19 +46,20 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
             let proposed = store.propose(Kind::ApplyFleetSpec(apply), &author, deadline).await;
             match proposed {
                 Ok(_) => return,
-                // The level of a new group is raised as soon as all of its replicas answer.
+                // The configuration needs a higher feature level. A new group raises its level as
+                // soon as all replicas respond.
                 Err(ProposeError::Rejected { index: 0, rejection }) => {
                     let reason = rejection.message;
-                    tracing::info!(reason, "the first configuration waits");
+                    tracing::info!(reason, "waiting to apply the initial configuration");
                 }
                 Err(ProposeError::Rejected { rejection, .. }) => {
                     tracing::error!(
                         reason = rejection.message,
-                        "the file's configuration was refused; mend it and `navarch apply` it"
+                        "the configuration file was rejected; fix it and run `navarch apply`"
                     );
                     return;
                 }
-                Err(error) => tracing::warn!(%error, "the first configuration was not applied"),
+                Err(error) => tracing::warn!(%error, "failed to apply the initial configuration"),
             }
             store.clock().sleep(SEED_RETRY).await;
             continue;

@@ -1,4 +1,4 @@
-//! How a [`Scene`] carries out the steps of a timeline.
+//! Executes timeline steps on a [`Scene`].
 
 use std::sync::Arc;
 
@@ -12,14 +12,14 @@ use navarch_store::ProposeError;
 
 use super::{
     scene::Scene,
-    step::{Choice, Drought, Failure, Step},
+    step::{CapacityOutage, Choice, Failure, Step},
 };
 
-/// Why people do it, as the journal tells.
+/// The reason recorded in the event log for a scenario's operator actions.
 const REASON: &str = "by the scenario";
 
 impl Scene {
-    /// Carries a step out; what it came to, or why not.
+    /// Executes a step. Returns a description of the result, or an error message.
     pub(super) async fn act(&self, step: &Step) -> Result<String, String> {
         let now_ms = self.store.log_time_ms();
         match step {
@@ -36,12 +36,12 @@ impl Scene {
                     utilization: None,
                     ttl_ms: queue.ttl_ms,
                 };
-                self.order(Kind::RecordPoolMetrics(record)).await
+                self.submit(Kind::RecordPoolMetrics(record)).await
             }
             Step::Fail(choice, failure) => Ok(self.fail(choice, failure)),
             Step::Revive(choice) => Ok(self.revive(choice)),
-            Step::Drought(drought) => self.set_capacity_outage(drought, true),
-            Step::DroughtEnds(drought) => self.set_capacity_outage(drought, false),
+            Step::CapacityOutage(outage) => self.set_capacity_outage(outage, true),
+            Step::CapacityOutageEnds(outage) => self.set_capacity_outage(outage, false),
             Step::CloudFault { provider, fault } => {
                 let cloud = self.clouds.get(provider).ok_or("there is no such provider")?;
                 cloud.set_fault(*fault);
@@ -57,7 +57,7 @@ impl Scene {
                 let hold_until_ms = now_ms.saturating_add(*hold_ms);
                 let (pool, target) = (pool.clone(), *nodes);
                 let scale = ScalePool { pool, target, hold_until_ms, ..Default::default() };
-                self.order(Kind::ScalePool(scale)).await
+                self.submit(Kind::ScalePool(scale)).await
             }
             Step::Pause { pool, resumes } => {
                 let pause = PausePool {
@@ -66,7 +66,7 @@ impl Scene {
                     reason: REASON.to_owned(),
                     ..PausePool::default()
                 };
-                self.order(Kind::PausePool(pause)).await
+                self.submit(Kind::PausePool(pause)).await
             }
             Step::Apply(config, force) => {
                 Policy::compile(&config.fleet.policy_yaml, 0).map_err(|error| error.to_string())?;
@@ -76,9 +76,9 @@ impl Scene {
         }
     }
 
-    /// What says nothing when it is done.
-    async fn order(&self, kind: Kind) -> Result<String, String> {
-        self.propose(kind).await.map(|_| String::new()).map_err(in_words)
+    /// Submits a proposal for a step that has no result text.
+    async fn submit(&self, kind: Kind) -> Result<String, String> {
+        self.propose(kind).await.map(|_| String::new()).map_err(error_message)
     }
 
     async fn cordon(&self, choice: &Choice) -> Result<String, String> {
@@ -95,7 +95,7 @@ impl Scene {
             let reason = REASON.to_owned();
             Kind::DrainNode(DrainNode { node_id, reason, deadline_ms, ..DrainNode::default() })
         };
-        self.propose_each(self.choose(choice, takes_part), drain).await
+        self.propose_each(self.choose(choice, is_in_service), drain).await
     }
 
     async fn uncordon(&self, choice: &Choice) -> Result<String, String> {
@@ -111,8 +111,9 @@ impl Scene {
     }
 
     fn fail(&self, choice: &Choice, failure: &Failure) -> String {
-        let well =
-            |node: &Node| takes_part(node) && self.agents.is_well(node.id.as_str()) == Some(true);
+        let well = |node: &Node| {
+            is_in_service(node) && self.agents.is_fault_free(node.id.as_str()) == Some(true)
+        };
         let ids = self.choose(choice, well);
         let now_ms = self.store.clock().wall_ms();
         let fleet = self.fleet();
@@ -129,26 +130,26 @@ impl Scene {
     }
 
     fn revive(&self, choice: &Choice) -> String {
-        let ill = |node: &Node| self.agents.is_well(node.id.as_str()) == Some(false);
-        let ids = self.choose(choice, ill);
+        let faulty = |node: &Node| self.agents.is_fault_free(node.id.as_str()) == Some(false);
+        let ids = self.choose(choice, faulty);
         let now_ms = self.store.clock().wall_ms();
         ids.iter().for_each(|id| self.agents.revive(id, now_ms));
         ids.join(", ")
     }
 
-    fn set_capacity_outage(&self, drought: &Drought, dry: bool) -> Result<String, String> {
-        let Drought { provider, instance_type } = drought;
+    fn set_capacity_outage(&self, outage: &CapacityOutage, dry: bool) -> Result<String, String> {
+        let CapacityOutage { provider, instance_type } = outage;
         let cloud = self.clouds.get(provider).ok_or("there is no such provider")?;
         cloud.set_capacity_outage(instance_type.as_deref(), dry);
         Ok(String::new())
     }
 
-    /// Draws nodes of a pool among those that pass.
+    /// Randomly selects nodes of a pool from those that match the predicate.
     fn choose(&self, choice: &Choice, passes: impl Fn(&Node) -> bool) -> Vec<String> {
         let fleet = self.fleet();
         let nodes = fleet.nodes_in_pool(&choice.pool).filter(|node| passes(node));
         let ids = nodes.map(|node: &Arc<Node>| node.id.as_str().to_owned()).collect();
-        draw(&self.chance, ids, choice)
+        draw(&self.rng, ids, choice)
     }
 
     async fn propose_each(
@@ -157,23 +158,24 @@ impl Scene {
         kind: impl Fn(String) -> Kind,
     ) -> Result<String, String> {
         for id in &ids {
-            self.propose(kind(id.clone())).await.map_err(in_words)?;
+            self.propose(kind(id.clone())).await.map_err(error_message)?;
         }
         Ok(ids.join(", "))
     }
 }
 
-/// Draws as many of `there` as a choice wants; the same for the same seed and the same nodes.
-pub(super) fn draw(chance: &SharedRng, mut there: Vec<String>, choice: &Choice) -> Vec<String> {
-    let wanted = choice.count.of(there.len());
+/// Randomly selects the number of candidates that `choice` specifies. The result is deterministic
+/// for a given seed and candidate list.
+pub(super) fn draw(rng: &SharedRng, mut candidates: Vec<String>, choice: &Choice) -> Vec<String> {
+    let wanted = choice.count.of(candidates.len());
     let mut drawn: Vec<_> =
-        (0..wanted).map(|_| there.swap_remove(chance.below(there.len()))).collect();
+        (0..wanted).map(|_| candidates.swap_remove(rng.below(candidates.len()))).collect();
     drawn.sort_unstable();
     drawn
 }
 
-/// Whether the node's machine does the pool's work.
-fn takes_part(node: &Node) -> bool {
+/// Returns whether the node is active or cordoned, and not lost.
+fn is_in_service(node: &Node) -> bool {
     let at_work = match node.administrative {
         SchedulingState::Active | SchedulingState::Cordoned => true,
         SchedulingState::Draining(_) | SchedulingState::Terminated => false,
@@ -181,6 +183,6 @@ fn takes_part(node: &Node) -> bool {
     at_work && !node.is_lost()
 }
 
-fn in_words(error: ProposeError) -> String {
+fn error_message(error: ProposeError) -> String {
     error.to_string()
 }

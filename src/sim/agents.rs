@@ -15,93 +15,101 @@ use navarch_proto::{
 };
 use navarch_provider::{
     Machine,
-    fake::{AgentBooter, AgentHandle},
+    fake::{AgentHandle, AgentLauncher},
     labels,
 };
 use tokio_util::sync::CancellationToken;
 
 use super::step::Failure;
 
-/// Between two attempts to register.
-const REGISTER_AGAIN_MS: u64 = 1_000;
-/// How far a node's utilisation is from its pool's at most, in percent.
-const SWAY: f64 = 4.0;
-/// The check that nodes report where the configuration names none.
+/// Interval between registration attempts.
+const REGISTER_RETRY_MS: u64 = 1_000;
+/// Maximum deviation of a node's utilization from its pool's load, in percentage points.
+const UTILIZATION_JITTER: f64 = 4.0;
+/// The health check that nodes report if the configuration enables none.
 const DEFAULT_CHECK: &str = "gpu";
 
-/// The agents of all machines. They act when they are asked to: all in one place and in a fixed order.
+/// The simulated agents of all machines. The simulation polls them in a fixed order, so they need
+/// no tasks.
 pub(super) struct Agents {
-    /// By machine, which is the node's name too.
+    /// Agents by machine ID, which is also the node ID.
     agents: Mutex<BTreeMap<String, Agent>>,
-    /// How busy pools are.
+    /// The simulated GPU load of each pool.
     pub(super) loads: Loads,
-    /// The provider that agents name, by the provider that they are of, where that is another one.
+    /// Maps a provider's name to the name that its agents report, where the two differ.
     names: BTreeMap<String, String>,
-    chance: SharedRng,
+    rng: SharedRng,
 }
 
 struct Agent {
     machine: Machine,
-    /// The provider that it names.
+    /// The provider name that the agent registers with.
     provider: String,
     stop: CancellationToken,
     registered: bool,
-    /// When it does something next, in milliseconds since the Unix epoch.
-    next_beat_ms: u64,
+    /// Time of the next heartbeat or registration attempt, in milliseconds since the Unix epoch.
+    next_heartbeat_ms: u64,
     next_report_ms: u64,
     silent: bool,
-    ailment: NodeFault,
-    /// The least repair that helps; none: any does.
-    mended_by: Option<RepairAction>,
-    /// Its boot id; none: it tells none, and so its provider is asked for no repairs.
+    fault: NodeFault,
+    /// The least disruptive repair that fixes the fault. `None` means that any repair fixes it.
+    fixed_by: Option<RepairAction>,
+    /// The boot ID. If `None`, the agent reports no boot ID, so its provider is never asked for
+    /// repairs.
     boots: Option<u32>,
-    /// The scheduler of its pool has no job on it.
+    /// Whether the pool's scheduler has no job on this node.
     idle: bool,
 }
 
-/// What an agent tells the control plane.
-pub(super) enum Word {
+/// A message from a simulated agent to the control plane.
+pub(super) enum AgentMessage {
     Register(Box<RegisterNodeRequest>),
-    Beat(String, NodeMetrics),
+    Heartbeat(String, NodeMetrics),
     Report(ReportHealthRequest),
 }
 
 impl Agents {
-    /// None yet.
-    pub(super) fn new(names: BTreeMap<String, String>, chance: SharedRng) -> Arc<Self> {
-        Arc::new(Self { agents: Mutex::default(), loads: Loads::default(), names, chance })
+    /// Creates an empty set of agents.
+    pub(super) fn new(names: BTreeMap<String, String>, rng: SharedRng) -> Arc<Self> {
+        Arc::new(Self { agents: Mutex::default(), loads: Loads::default(), names, rng })
     }
 
-    /// What all agents say by now, in the order of their names.
-    pub(super) fn speak(&self, settings: &Settings, interval_ms: u32, now_ms: u64) -> Vec<Word> {
+    /// Returns all agent messages that are due at `now_ms`, ordered by node ID.
+    pub(super) fn due_messages(
+        &self,
+        settings: &Settings,
+        interval_ms: u32,
+        now_ms: u64,
+    ) -> Vec<AgentMessage> {
         let mut agents = self.lock();
         agents.retain(|_, agent| !agent.stop.is_cancelled());
-        let mut words = Vec::new();
+        let mut messages = Vec::new();
         for agent in agents.values_mut().filter(|agent| !agent.silent) {
-            if !agent.registered && agent.next_beat_ms <= now_ms {
-                agent.next_beat_ms = now_ms + REGISTER_AGAIN_MS;
-                words.push(Word::Register(Box::new(agent.registration())));
+            if !agent.registered && agent.next_heartbeat_ms <= now_ms {
+                agent.next_heartbeat_ms = now_ms + REGISTER_RETRY_MS;
+                messages.push(AgentMessage::Register(Box::new(agent.registration())));
             }
-            if agent.registered && agent.next_beat_ms <= now_ms {
-                agent.next_beat_ms = now_ms + u64::from(interval_ms);
+            if agent.registered && agent.next_heartbeat_ms <= now_ms {
+                agent.next_heartbeat_ms = now_ms + u64::from(interval_ms);
                 let metrics = self.metrics(agent, now_ms);
-                words.push(Word::Beat(agent.machine.id.clone(), metrics));
+                messages.push(AgentMessage::Heartbeat(agent.machine.id.clone(), metrics));
             }
             if agent.registered && agent.next_report_ms <= now_ms {
                 agent.next_report_ms = now_ms + settings.health_check_interval_ms.max(1_000);
-                words.push(Word::Report(agent.report(settings)));
+                messages.push(AgentMessage::Report(agent.report(settings)));
             }
         }
-        words
+        messages
     }
 
-    /// Passes over a quiet time. `beat` gets the last heartbeat that each agent sent in it, with its age in milliseconds. Agents
-    /// keep their rhythm, and healthy reports are left out.
+    /// Fast-forwards through an idle period. The callback receives each agent's last heartbeat in
+    /// the period and its age in milliseconds. Agents keep their schedules, and healthy reports are
+    /// skipped.
     pub(super) fn skip_to(
         &self,
         (settings, interval_ms): (&Settings, u32),
         now_ms: u64,
-        mut beat: impl FnMut(&str, u64, &NodeMetrics),
+        mut on_heartbeat: impl FnMut(&str, u64, &NodeMetrics),
     ) {
         let (interval_ms, report_ms) =
             (u64::from(interval_ms), settings.health_check_interval_ms.max(1_000));
@@ -110,12 +118,12 @@ impl Agents {
             .values_mut()
             .filter(|agent| agent.registered && !agent.silent && !agent.stop.is_cancelled())
         {
-            if let Some(late_ms) = now_ms.checked_sub(agent.next_beat_ms) {
+            if let Some(late_ms) = now_ms.checked_sub(agent.next_heartbeat_ms) {
                 let age_ms = late_ms % interval_ms;
-                agent.next_beat_ms = now_ms - age_ms + interval_ms;
-                beat(&agent.machine.id, age_ms, &self.metrics(agent, now_ms));
+                agent.next_heartbeat_ms = now_ms - age_ms + interval_ms;
+                on_heartbeat(&agent.machine.id, age_ms, &self.metrics(agent, now_ms));
             }
-            if agent.ailment.is_none() {
+            if agent.fault.is_none() {
                 agent.next_report_ms +=
                     now_ms.saturating_sub(agent.next_report_ms).next_multiple_of(report_ms);
             }
@@ -123,27 +131,26 @@ impl Agents {
     }
 
     fn metrics(&self, agent: &Agent, now_ms: u64) -> NodeMetrics {
-        let busy = self.loads.of(agent.pool(), now_ms) + SWAY * (2.0 * self.chance.share() - 1.0);
+        let busy = self.loads.of(agent.pool(), now_ms)
+            + UTILIZATION_JITTER * (2.0 * self.rng.share() - 1.0);
         let utilization_percent = if agent.idle { 0.0 } else { busy.clamp(0.0, 100.0) };
         let gpu = GpuMetrics { utilization_percent, ..GpuMetrics::default() };
         NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }
     }
 
-    /// Says which nodes of a pool have a job. The others report idle GPUs.
+    /// Sets which nodes of a pool are running a job. The other nodes report idle GPUs.
     pub(super) fn set_busy(&self, pool: &str, busy: &BTreeSet<&str>) {
         for (id, agent) in self.lock().iter_mut() {
             agent.idle = !busy.contains(id.as_str()) && agent.pool() == pool;
         }
     }
 
-    /// Whether any node that is silent or ill passes the test.
-    pub(super) fn any_unwell(&self, passes: impl Fn(&str) -> bool) -> bool {
-        self.lock()
-            .iter()
-            .any(|(id, agent)| (agent.silent || !agent.ailment.is_none()) && passes(id))
+    /// Returns whether any silent or faulty node matches the predicate.
+    pub(super) fn any_faulty(&self, passes: impl Fn(&str) -> bool) -> bool {
+        self.lock().iter().any(|(id, agent)| (agent.silent || !agent.fault.is_none()) && passes(id))
     }
 
-    /// The machine has booted again, and its agent registers.
+    /// Simulates a reboot, after which the agent registers again.
     pub(super) fn reboot(&self, id: &str, now_ms: u64) {
         self.revive(id, now_ms);
         if let Some(agent) = self.lock().get_mut(id) {
@@ -152,65 +159,67 @@ impl Agents {
         }
     }
 
-    /// An agent was told that it is registered. Its first report is some time within an interval away, so that not
-    /// all come at once.
+    /// Marks an agent as registered. Its first health report is delayed by a random part of the
+    /// interval to spread out the reports.
     pub(super) fn registered(&self, id: &str, settings: &Settings, now_ms: u64) {
         let interval = usize::try_from(settings.health_check_interval_ms).unwrap_or(usize::MAX);
-        let offset = self.chance.below(interval) as u64;
+        let offset = self.rng.below(interval) as u64;
         if let Some(agent) = self.lock().get_mut(id) {
             agent.registered = true;
-            agent.next_beat_ms = now_ms;
+            agent.next_heartbeat_ms = now_ms;
             agent.next_report_ms = now_ms + offset;
         }
     }
 
-    /// Whether the node has an agent that nothing is wrong with; none: it has no agent.
-    pub(super) fn is_well(&self, id: &str) -> Option<bool> {
+    /// Returns whether the node's agent is neither silent nor faulty, or `None` if the node has no
+    /// agent.
+    pub(super) fn is_fault_free(&self, id: &str) -> Option<bool> {
         let agents = self.lock();
         let agent = agents.get(id).filter(|agent| !agent.stop.is_cancelled())?;
-        Some(!agent.silent && agent.ailment.is_none())
+        Some(!agent.silent && agent.fault.is_none())
     }
 
-    /// Whether the node has an agent that answers.
-    pub(super) fn hears(&self, id: &str) -> bool {
+    /// Returns whether the node has a running agent that is not silent.
+    pub(super) fn is_responsive(&self, id: &str) -> bool {
         let agents = self.lock();
         agents.get(id).is_some_and(|agent| !agent.silent && !agent.stop.is_cancelled())
     }
 
-    /// Makes an agent fail; a machine that vanishes takes its agent along by itself.
+    /// Injects a failure into an agent. `Vanish` has no effect here, because removing the machine
+    /// stops its agent.
     pub(super) fn fail(&self, id: &str, failure: &Failure, now_ms: u64) {
         let mut agents = self.lock();
         let Some(agent) = agents.get_mut(id) else { return };
         match failure {
             Failure::Silent => agent.silent = true,
             Failure::Vanish => {}
-            Failure::Xid(code, mended_by) => {
-                agent.ailment.xid = Some(*code);
-                agent.mended_by = *mended_by;
+            Failure::Xid(code, fixed_by) => {
+                agent.fault.xid = Some(*code);
+                agent.fixed_by = *fixed_by;
             }
-            Failure::Check(name) => agent.ailment.failing_check = Some(name.clone()),
+            Failure::Check(name) => agent.fault.failing_check = Some(name.clone()),
         }
         agent.next_report_ms = now_ms;
     }
 
-    /// Has an agent make a repair; whether it helps.
+    /// Runs a repair on an agent and returns whether it fixes the fault.
     pub(super) fn repair(&self, id: &str, action: RepairAction) -> bool {
         let mut agents = self.lock();
         let Some(agent) = agents.get_mut(id) else { return false };
-        let helps = agent.mended_by.is_none_or(|least| least <= action);
+        let helps = agent.fixed_by.is_none_or(|least| least <= action);
         if helps {
-            agent.mended_by = None;
+            agent.fixed_by = None;
         }
         helps
     }
 
-    /// Makes an agent well again.
+    /// Clears all injected failures from an agent.
     pub(super) fn revive(&self, id: &str, now_ms: u64) {
         if let Some(agent) = self.lock().get_mut(id) {
             agent.silent = false;
-            agent.ailment = NodeFault::default();
-            agent.mended_by = None;
-            (agent.next_beat_ms, agent.next_report_ms) = (now_ms, now_ms);
+            agent.fault = NodeFault::default();
+            agent.fixed_by = None;
+            (agent.next_heartbeat_ms, agent.next_report_ms) = (now_ms, now_ms);
         }
     }
 
@@ -252,19 +261,19 @@ impl Agent {
         }
     }
 
-    /// The health of the node; an XID is told of once.
+    /// Builds the node's health report. An injected XID is reported only once.
     fn report(&mut self, settings: &Settings) -> ReportHealthRequest {
         let mut checks = settings.enabled_health_checks.clone();
         if checks.is_empty() {
             checks.push(DEFAULT_CHECK.to_owned());
         }
-        let report = health_report(&self.machine.id, &checks, &self.ailment);
-        self.ailment.xid = None;
+        let report = health_report(&self.machine.id, &checks, &self.fault);
+        self.fault.xid = None;
         report
     }
 }
 
-/// An agent's answer to a command, and its name as an actor.
+/// Returns an agent's acknowledgment of a command, and the agent's actor name.
 pub(super) fn acknowledgement(command: &NodeCommand, succeeded: bool) -> (Kind, String) {
     let result = if succeeded { CommandResult::Succeeded } else { CommandResult::Failed };
     let answer = AcknowledgeCommand {
@@ -276,13 +285,13 @@ pub(super) fn acknowledgement(command: &NodeCommand, succeeded: bool) -> (Kind, 
     (Kind::AcknowledgeCommand(answer), format!("agent:{}", command.node_id))
 }
 
-/// Puts an agent on each machine.
+/// Starts a simulated agent for each new machine.
 pub(super) struct Booter {
     pub(super) agents: Arc<Agents>,
     pub(super) with_boot_ids: bool,
 }
 
-impl AgentBooter for Booter {
+impl AgentLauncher for Booter {
     fn boot(&self, machine: &Machine) -> AgentHandle {
         let stop = CancellationToken::new();
         let provider = machine.labels.get(labels::PROVIDER).cloned().unwrap_or_default();
@@ -291,11 +300,11 @@ impl AgentBooter for Booter {
             machine: machine.clone(),
             stop: stop.clone(),
             registered: false,
-            next_beat_ms: 0,
+            next_heartbeat_ms: 0,
             next_report_ms: 0,
             silent: false,
-            ailment: NodeFault::default(),
-            mended_by: None,
+            fault: NodeFault::default(),
+            fixed_by: None,
             boots: self.with_boot_ids.then_some(1),
             idle: false,
         };

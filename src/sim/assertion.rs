@@ -3,95 +3,87 @@ use std::fmt;
 use navarch_config::format_millis;
 
 use super::{
-    snapshot::{Journal, PoolLook, Snapshot},
+    snapshot::{EventLog, PoolSnapshot, Snapshot},
     training::losses::Cause,
 };
 
-/// Something that must hold.
+/// A condition that a scenario checks during a run.
 #[derive(Clone, Debug)]
 pub(super) struct Assertion {
-    /// What a person calls it.
+    /// Display name of the assertion.
     pub(super) name: String,
-    /// When.
+    /// The time or period in which the condition must be true.
     pub(super) when: When,
-    /// What.
-    pub(super) claim: Claim,
+    /// The condition to check.
+    pub(super) claim: Condition,
 }
 
-/// When an assertion must hold; milliseconds after the start.
+/// The time or period in which an assertion must be true, in milliseconds since the scenario
+/// started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum When {
-    /// At that time.
+    /// At exactly this time.
     At(u64),
-    /// At some time from the first to the second.
+    /// At least once between the start and end times.
     Within(u64, u64),
-    /// At every second from the first to the second.
+    /// At every second between the start and end times.
     Throughout(u64, u64),
 }
 
-/// A number that must lie within limits.
+/// Inclusive bounds on a number.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Range {
-    /// At least; none: no limit.
+    /// The lower bound, if any.
     pub(super) min: Option<f64>,
-    /// At most; none: no limit.
+    /// The upper bound, if any.
     pub(super) max: Option<f64>,
 }
 
-/// What must hold.
+/// The condition that an assertion checks.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Claim {
-    /// A pool is of that size.
+pub(super) enum Condition {
+    /// Bounds on a pool's target, size and healthy node count.
     Pool {
-        /// The pool.
         name: String,
-        /// Its target.
+        /// Bounds on the pool's target size.
         target: Option<Range>,
-        /// Its size: running, booting and ordered machines.
+        /// Bounds on the number of running, booting and requested machines.
         size: Option<Range>,
-        /// Its healthy nodes.
+        /// Bounds on the number of healthy nodes.
         healthy: Option<Range>,
     },
-    /// So many nodes were declared lost so far.
+    /// Bounds on the number of nodes declared lost so far.
     LostNodes(Range),
-    /// So many machines were ordered to take the place of others so far.
+    /// Bounds on the number of replacement machines requested so far.
     Replacements(Range),
-    /// So many machines were bought so far.
-    MachinesBought(Range),
-    /// So many dollars were spent so far.
+    /// Bounds on the number of machines launched so far.
+    MachinesLaunched(Range),
+    /// Bounds on the total cost so far, in dollars.
     Spending(Range),
-    /// A provider has so many machines.
+    /// Bounds on the number of machines at a provider.
     Instances {
-        /// The provider.
         provider: String,
-        /// Of that pool alone.
+        /// If set, only this pool's machines are counted.
         pool: Option<String>,
-        /// How many.
         count: Range,
     },
-    /// The journal has so many events of a kind so far.
+    /// Bounds on the number of events of one kind in the event log.
     Event {
-        /// The kind.
         kind: String,
-        /// Of that subject alone.
+        /// If set, only events with this subject are counted.
         subject: Option<String>,
-        /// How many.
         count: Range,
     },
-    /// A pool never had more machines at once so far.
-    Peak {
-        /// The pool.
-        pool: String,
-        /// At most so many.
-        max: u32,
-    },
-    /// No order was ever answered with two machines.
-    NothingBoughtTwice,
-    /// The jobs lost so many GPU-hours so far, by each cause; none: in total.
+    /// Upper bound on the number of machines that a pool has had at the same time.
+    Peak { pool: String, max: u32 },
+    /// No launch request has produced more than one machine.
+    NoDuplicateLaunches,
+    /// Bounds on the GPU-hours that jobs have lost so far, by cause. A cause of `None` means the
+    /// total.
     GpuHoursLost(Vec<(Option<Cause>, Range)>),
 }
 
-/// Whether a claim holds now, and what was seen.
+/// The result of checking a condition once, with the observed values.
 pub(super) struct Finding {
     pub(super) holds: bool,
     pub(super) evidence: String,
@@ -107,9 +99,9 @@ impl Range {
     }
 }
 
-impl Claim {
-    /// Looks whether it holds.
-    pub(super) fn find(&self, now: &Snapshot, journal: &Journal) -> Finding {
+impl Condition {
+    /// Checks the condition against the current snapshot and the event log.
+    pub(super) fn find(&self, now: &Snapshot, journal: &EventLog) -> Finding {
         match self {
             Self::Pool { name, target, size, healthy } => pool(
                 now.pools.get(name),
@@ -119,7 +111,7 @@ impl Claim {
                 range.find("lost nodes:", count(journal.count("node-lost", None)))
             }
             Self::Replacements(range) => range.find("replacements:", count(journal.replacements)),
-            Self::MachinesBought(range) => range.find("machines bought:", count(now.bought)),
+            Self::MachinesLaunched(range) => range.find("machines bought:", count(now.launched)),
             Self::Spending(range) => range.find("dollars spent:", now.spending),
             Self::Instances { provider, pool, count: range } => {
                 let ours = now.machines.iter().filter(|((of, in_pool), _)| {
@@ -134,29 +126,30 @@ impl Claim {
             }
             Self::Peak { pool, max } => {
                 let peak = now.pools.get(pool).map_or(0, |pool| pool.peak);
-                Finding { holds: peak <= *max, evidence: format!("at most {peak} at once") }
+                Finding { holds: peak <= *max, evidence: format!("peak size {peak}") }
             }
             Self::GpuHoursLost(limits) => gpu_hours_lost(now, limits),
-            Self::NothingBoughtTwice => Finding {
-                holds: now.bought_twice.is_empty(),
-                evidence: match now.bought_twice.as_slice() {
-                    [] => "each order has one machine".to_owned(),
-                    twice => format!("bought twice: {}", twice.join(", ")),
+            Self::NoDuplicateLaunches => Finding {
+                holds: now.duplicate_launches.is_empty(),
+                evidence: match now.duplicate_launches.as_slice() {
+                    [] => "each launch request has one machine".to_owned(),
+                    twice => format!("launched twice: {}", twice.join(", ")),
                 },
             },
         }
     }
 }
 
-fn pool(look: Option<&PoolLook>, wanted: [(&str, Option<Range>); 3]) -> Finding {
-    let Some(look) = look else {
+fn pool(state: Option<&PoolSnapshot>, wanted: [(&str, Option<Range>); 3]) -> Finding {
+    let Some(state) = state else {
         return Finding { holds: false, evidence: "there is no such pool".to_owned() };
     };
-    let seen = [look.target, look.size, look.healthy];
-    let asked = wanted.iter().zip(seen);
-    let asked = asked.filter_map(|((what, range), seen)| range.map(|range| (what, range, seen)));
-    let holds = asked.clone().all(|(_, range, seen)| range.holds(count(seen)));
-    let evidence: Vec<_> = asked.map(|(what, _, seen)| format!("{what} {seen}")).collect();
+    let seen = [state.target, state.size, state.healthy];
+    let checked = wanted.iter().zip(seen);
+    let checked =
+        checked.filter_map(|((what, range), seen)| range.map(|range| (what, range, seen)));
+    let holds = checked.clone().all(|(_, range, seen)| range.holds(count(seen)));
+    let evidence: Vec<_> = checked.map(|(what, _, seen)| format!("{what} {seen}")).collect();
     Finding { holds, evidence: evidence.join(", ") }
 }
 
@@ -175,7 +168,7 @@ fn count(number: u32) -> f64 {
     f64::from(number)
 }
 
-/// Whole numbers as such, dollars with cents.
+/// Formats a whole number without decimals and any other number with two.
 fn rounded(value: f64) -> String {
     if value.fract() == 0.0 { format!("{value}") } else { format!("{value:.2}") }
 }
@@ -206,7 +199,7 @@ impl fmt::Display for Range {
     }
 }
 
-impl fmt::Display for Claim {
+impl fmt::Display for Condition {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pool { name, target, size, healthy } => {
@@ -218,7 +211,7 @@ impl fmt::Display for Claim {
             }
             Self::LostNodes(range) => write!(formatter, "lost nodes: {range}"),
             Self::Replacements(range) => write!(formatter, "replacements: {range}"),
-            Self::MachinesBought(range) => write!(formatter, "machines bought: {range}"),
+            Self::MachinesLaunched(range) => write!(formatter, "machines bought: {range}"),
             Self::Spending(range) => write!(formatter, "dollars spent: {range}"),
             Self::Instances { provider, pool: None, count } => {
                 write!(formatter, "machines at {provider}: {count}")
@@ -241,7 +234,7 @@ impl fmt::Display for Claim {
                 });
                 write!(formatter, "GPU-hours lost: {}", limits.collect::<Vec<_>>().join(", "))
             }
-            Self::NothingBoughtTwice => formatter.write_str("nothing bought twice"),
+            Self::NoDuplicateLaunches => formatter.write_str("no duplicate launches"),
         }
     }
 }

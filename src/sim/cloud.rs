@@ -5,62 +5,69 @@ use navarch_fleet::RepairAction;
 use navarch_host::{Clock, Spawner};
 use navarch_provider::{
     HostFault, InstanceType, Machine, Order, Provider, ProviderError, Restart, Termination,
-    fake::{AgentBooter, CloudFault, FakeProvider},
+    fake::{AgentLauncher, CloudFault, FakeProvider},
     timestamp::millis,
 };
 
-use super::{bills::Bills, scenario::CloudPlan, training::hardware::SharedHardware};
+use super::{cost_report::CostReport, scenario::CloudPlan, training::hardware::SharedHardware};
 
-/// A simulated provider that keeps bills.
+/// A simulated provider that records the cost of its machines.
 pub(super) struct Cloud {
     name: String,
     inner: FakeProvider,
     clock: Clock,
-    bills: Arc<Bills>,
+    bills: Arc<CostReport>,
     shutdown_ms: u64,
     boot_ms: u64,
     hardware: Option<SharedHardware>,
 }
 
-/// What clouds of one scenario share.
+/// State shared by all simulated clouds of a scenario.
 #[derive(Clone)]
-pub(super) struct Surroundings {
+pub(super) struct SharedContext {
     pub(super) clock: Clock,
     pub(super) spawner: Arc<dyn Spawner>,
-    pub(super) booter: Arc<dyn AgentBooter>,
-    pub(super) bills: Arc<Bills>,
-    /// None: repairs take no time, and providers make none.
+    pub(super) booter: Arc<dyn AgentLauncher>,
+    pub(super) bills: Arc<CostReport>,
+    /// The hardware model. If `None`, repairs are instant and providers do not offer any.
     pub(super) hardware: Option<SharedHardware>,
 }
 
 impl Cloud {
-    /// A cloud with no machines yet, of which one without a known type has `gpu_count` GPUs; 0: the default.
-    pub(super) fn new(name: &str, plan: &CloudPlan, gpu_count: u32, around: &Surroundings) -> Self {
+    /// Creates an empty cloud. Machines of an unknown type get `gpu_count` GPUs, or the default
+    /// count if it is 0.
+    pub(super) fn new(
+        name: &str,
+        plan: &CloudPlan,
+        gpu_count: u32,
+        context: &SharedContext,
+    ) -> Self {
         let options = plan.options(gpu_count);
         let shutdown_ms = millis(plan.shutdown_delay);
-        let (clock, spawner) = (around.clock.clone(), Arc::clone(&around.spawner));
+        let (clock, spawner) = (context.clock.clone(), Arc::clone(&context.spawner));
         Self {
             name: name.to_owned(),
-            inner: FakeProvider::new(options, clock.clone(), spawner, Arc::clone(&around.booter)),
+            inner: FakeProvider::new(options, clock.clone(), spawner, Arc::clone(&context.booter)),
             clock,
-            bills: Arc::clone(&around.bills),
+            bills: Arc::clone(&context.bills),
             shutdown_ms,
             boot_ms: millis(plan.boot_delay),
-            hardware: around.hardware.clone(),
+            hardware: context.hardware.clone(),
         }
     }
 
-    /// Begins or ends a drought, of one type or of all. The end of one of all ends every other.
+    /// Starts or ends a capacity outage for one instance type or for all. Ending the outage for all
+    /// types also ends every per-type outage.
     pub(super) fn set_capacity_outage(&self, instance_type: Option<&str>, dry: bool) {
         self.inner.set_capacity_outage(instance_type, dry);
     }
 
-    /// Has a fault of the whole cloud begin or end.
+    /// Sets or clears a fault that affects the whole cloud.
     pub(super) fn set_fault(&self, fault: Option<CloudFault>) {
         self.inner.set_fault(fault);
     }
 
-    /// Loses a machine.
+    /// Removes a machine without notice.
     pub(super) fn vanish(&self, id: &str) {
         self.inner.vanish(id);
         self.end(id, self.clock.wall_ms());
@@ -69,7 +76,7 @@ impl Cloud {
     fn end(&self, id: &str, at_ms: u64) {
         self.bills.ended(&self.name, id, at_ms);
         if let Some(hardware) = &self.hardware {
-            hardware.lock().give_back(id, at_ms);
+            hardware.lock().release(id, at_ms);
         }
     }
 
@@ -88,9 +95,9 @@ impl Provider for Cloud {
         }
         let machine = self.inner.order(order, session).await?;
         if let Some(hardware) = &self.hardware {
-            hardware.lock().rent(&machine.id, self.boot_ms, self.clock.wall_ms());
+            hardware.lock().allocate(&machine.id, self.boot_ms, self.clock.wall_ms());
         }
-        self.bills.sold(&self.name, &machine, self.clock.wall_ms());
+        self.bills.record_launch(&self.name, &machine, self.clock.wall_ms());
         if !machine.state.is_live() {
             self.end(&machine.id, self.clock.wall_ms());
         }
@@ -111,7 +118,7 @@ impl Provider for Cloud {
         session: u64,
     ) -> Result<Termination, ProviderError> {
         let answer = self.inner.terminate(provider_ref, session).await?;
-        // The bill ends when the cloud says that the machine did.
+        // Billing continues until the cloud reports the machine as terminated.
         self.end(provider_ref, self.clock.wall_ms().saturating_add(self.shutdown_ms));
         Ok(answer)
     }

@@ -1,11 +1,11 @@
 use navarch_config::Yaml;
 use navarch_proto::fleet::FleetSpec;
 
-/// A fleet's configuration.
+/// A fleet configuration in a scenario.
 #[derive(Clone, Debug)]
 pub(super) struct Configuration {
-    /// What it says, the text of its health policy included.
+    /// The parsed configuration, including the text of its health policy.
     pub(super) fleet: FleetSpec,
-    /// As it is written.
+    /// The original YAML.
     pub(super) yaml: Yaml,
 }

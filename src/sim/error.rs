@@ -2,99 +2,100 @@ use std::{io, path::PathBuf, time::Duration};
 
 use navarch_client::{CallError, ClientError, Failure};
 use navarch_fake_cloud::{FakeCloudError, audit_log::AuditLogClosed};
-use navarch_health::JudgeError;
+use navarch_health::ReportError;
 use navarch_store::ProposeError;
 
-/// Why a scenario could not be played to its end.
+/// An error that prevented a scenario from running to completion.
 #[derive(Debug, thiserror::Error)]
 pub enum SimError {
-    /// The control plane refused a step of the timeline.
+    /// The control plane rejected a timeline step.
     #[error("{step}: {reason}")]
     Step {
-        /// The step.
+        /// Description of the rejected step.
         step: String,
-        /// What was said.
+        /// The control plane's error message.
         reason: String,
     },
-    /// The simulated control plane cannot go on.
-    #[error("the simulated control plane does not answer: {0}")]
+    /// A proposal to the simulated control plane failed.
+    #[error("a proposal to the simulated control plane failed: {0}")]
     Propose(#[from] ProposeError),
-    /// A simulated health report could not be judged.
-    #[error("a simulated health report: {0}")]
-    Unjudged(#[from] JudgeError),
-    /// The thread or the runtime of a simulation could not be started.
+    /// A simulated health report was rejected.
+    #[error("a simulated health report was rejected: {0}")]
+    Unjudged(#[from] ReportError),
+    /// The simulation's thread or runtime failed to start.
     #[error("the simulation cannot be started: {0}")]
     Start(#[from] io::Error),
-    /// It ended without a result, which is a defect of it.
+    /// The simulation stopped without a result, which indicates a bug.
     #[error(
-        "the simulation ended without a result; this is a defect, run it again with --log-level debug"
+        "the simulation ended without a result; this is a bug, run it again with --log-level \
+         debug"
     )]
     Ended,
     /// The group has machines that are not simulated.
-    #[error("the group has a fleet already, which was left alone: {found}")]
+    #[error("the group already has a fleet, so nothing was changed: {found}")]
     HasFleet {
-        /// What it has.
+        /// Description of the group's existing resources.
         found: String,
     },
-    /// The group has a configuration, but no machine that is not simulated.
-    #[error("the group is configured already, which was left alone: {found}")]
+    /// The group already has a configuration, but no real machines.
+    #[error("the group is already configured, so nothing was changed: {found}")]
     HasConfiguration {
-        /// What it has.
+        /// Description of the group's existing resources.
         found: String,
     },
     /// The group has simulated machines in pools that the scenario does not have.
     #[error(
-        "the group was left alone, since machines are left of another scenario: {found}; run that one once with \
-         --live --force"
+        "the group still has machines from another scenario, so nothing was changed: {found}; \
+         run that scenario once with --live --force"
     )]
     LeftOfAnother {
-        /// The pools.
+        /// Description of the pools with leftover machines.
         found: String,
     },
-    /// The group's replicas make no sense.
-    #[error("the group cannot be called: {0}")]
+    /// The client settings for the group are invalid.
+    #[error("cannot create a client for the group: {0}")]
     Client(#[from] ClientError),
-    /// The group refused a call, or did not answer it.
+    /// A call to the group was rejected or got no response.
     #[error("cannot {what}: {source}")]
     Call {
-        /// What for, like `list the nodes`.
+        /// The attempted operation, such as `list the nodes`.
         what: String,
-        /// Why not.
+        /// The error from the call.
         source: Box<CallError>,
     },
     /// A fake cloud could not be started.
     #[error("a fake cloud cannot be started: {0}")]
     Cloud(#[from] FakeCloudError),
-    /// A fake cloud has ended before the scenario.
-    #[error("a fake cloud has ended: {0}")]
+    /// A fake cloud stopped before the scenario finished.
+    #[error("a fake cloud has stopped: {0}")]
     CloudEnded(String),
-    /// A fake cloud does not take a lever any more.
-    #[error("a fake cloud has ended: {0}")]
+    /// A fake cloud has shut down and accepts no more fault injection.
+    #[error("a fake cloud has stopped: {0}")]
     CloudClosed(#[from] AuditLogClosed),
-    /// The machines of a live run are not gone.
-    #[error("{left} machines are not known to be gone after {waited:?}")]
+    /// Cleanup after a live run timed out before all machines were terminated.
+    #[error("{left} machines were not confirmed terminated after {waited:?}")]
     NotCleared {
-        /// How many.
+        /// Number of remaining machines.
         left: u32,
-        /// How long was waited.
+        /// How long the cleanup waited.
         waited: Duration,
     },
-    /// A person ended it.
+    /// The user interrupted the run.
     #[error("stopped before the end of the scenario")]
     Stopped,
     /// A report could not be written.
     #[error("cannot write {}: {source}", path.display())]
     Write {
-        /// The file or folder.
+        /// The file or directory that could not be written.
         path: PathBuf,
-        /// What the operating system says.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
 impl SimError {
-    /// Whether what was asked may have been done all the same.
-    pub(super) fn leaves_open(&self) -> bool {
+    /// Returns whether the failed call may still have taken effect.
+    pub(super) fn may_have_succeeded(&self) -> bool {
         let Self::Call { source, .. } = self else { return false };
         if matches!(**source, CallError::BadAnswer { .. }) {
             return true;

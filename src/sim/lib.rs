@@ -1,29 +1,32 @@
-//! Simulated fleets: a scenario says what a fleet is, what happens to it and what must hold, and a run plays it.
+//! Fleet simulator. A scenario defines a fleet, a timeline of steps and assertions, and a run
+//! executes it.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `read/` | from a file to a [`Scenario`], with every mistake and its place |
-//! | `scenario`, `configuration`, `step`, `assertion` | what a scenario says |
-//! | `shipped` | the scenarios that come with the program |
-//! | `stage` | what a control plane under trial must be able to do |
-//! | `scene`, `acts` | one replica's control plane in this process, on a fake clock |
-//! | `cloud`, `bills` | simulated providers, and what they sold |
+//! | `read/` | parses a file into a [`Scenario`] and reports every error with its position |
+//! | `scenario`, `configuration`, `step`, `assertion` | the scenario's data types |
+//! | `built_in` | the built-in scenarios |
+//! | `target` | the interface to the control plane under test |
+//! | `scene`, `acts` | an in-process, single-replica control plane on a fake clock |
+//! | `cloud`, `cost_report` | simulated providers and their cost records |
 //! | `agents` | simulated agents |
-//! | `run`, `snapshot`, `verdicts` | playing a scenario, looking at it, judging it |
-//! | `training/` | jobs, failures at a steady rate, and the GPU-hours that they cost |
-//! | `spare_invariants` | what must hold for spares in every run |
-//! | `live/` | the same against a real group, in real time |
-//! | `report/` | a run as a page and as JSON |
+//! | `run`, `snapshot`, `verdicts` | runs a scenario, samples the fleet and evaluates assertions |
+//! | `training/` | training jobs, random failures and the GPU-hours lost to them |
+//! | `spare_invariants` | invariants for spares that are checked in every run |
+//! | `live/` | runs a scenario against a real group, in real time |
+//! | `report/` | HTML and JSON reports |
 //!
-//! In fast mode nothing waits: time moves when everybody has done what was due, everything that is random is drawn
-//! from the scenario's seed, and one thread does it all, so that the same file and seed give the same journal.
+//! Fast mode never sleeps. The clock advances once all due work is done, all randomness comes from
+//! the scenario's seed, and everything runs on one thread. The same file and seed therefore produce
+//! the same event log.
 
 mod acts;
 mod agents;
 mod assertion;
-mod bills;
+mod built_in;
 mod cloud;
 mod configuration;
+mod cost_report;
 mod error;
 mod live;
 mod read;
@@ -31,11 +34,10 @@ mod report;
 mod run;
 mod scenario;
 mod scene;
-mod shipped;
 mod snapshot;
 mod spare_invariants;
-mod stage;
 mod step;
+mod target;
 mod training;
 mod verdicts;
 
@@ -43,14 +45,16 @@ use navarch_host::Spawner;
 use tokio::{runtime, sync::oneshot};
 
 use self::scene::Scene;
+#[allow(deprecated, reason = "released name")]
+pub use self::{built_in::Shipped, run::Done};
 pub use self::{
+    built_in::{BuiltInScenario, shipped},
     error::SimError,
     live::{LiveOptions, run_live},
     read::{load, parse},
     report::write as write_report,
-    run::{Done, Line, Mode, PoolSample, Run, Sample},
+    run::{ExecutedStep, Line, Mode, PoolSample, Run, Sample},
     scenario::Scenario,
-    shipped::{Shipped, shipped},
     verdicts::Verdict,
 };
 #[doc(hidden)]
@@ -63,28 +67,29 @@ pub use self::{
     },
 };
 
-/// Plays a scenario on the fake clock, on a thread of its own.
+/// Runs a scenario on a fake clock, on a dedicated thread.
 ///
 /// # Errors
 ///
-/// If it cannot be played to its end; an assertion that fails is no error.
+/// Fails if the scenario cannot run to completion. A failed assertion is not an error.
 pub async fn run_fast(scenario: Scenario, spawner: &dyn Spawner) -> Result<Run, SimError> {
     run_full(scenario, spawner).await.map(|full| full.run)
 }
 
-/// The same as [`run_fast`], with all figures.
+/// Like [`run_fast`], but also returns the cost accounting and job metrics.
 #[doc(hidden)]
 pub async fn run_full(scenario: Scenario, spawner: &dyn Spawner) -> Result<FullRun, SimError> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let body = move || {
-        // Nobody waits for a run that was given up on.
-        let _ = tell.send(play_fast(&scenario));
+        // The send fails only if the caller has canceled the run.
+        let _ = sender.send(play_fast(&scenario));
     };
     spawner.thread("simulation", Box::new(body))?;
-    told.await.unwrap_or(Err(SimError::Ended))
+    receiver.await.unwrap_or(Err(SimError::Ended))
 }
 
-/// Without timers and sockets, and without other tasks: whatever wakes anything here is part of the scenario.
+/// Runs a scenario on a runtime without timers, sockets or unrelated tasks, so that every wakeup
+/// comes from the scenario.
 fn play_fast(scenario: &Scenario) -> Result<FullRun, SimError> {
     let runtime = runtime::Builder::new_current_thread().build()?;
     runtime.block_on(async {

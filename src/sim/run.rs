@@ -6,24 +6,25 @@ use serde::Serialize;
 use super::{
     error::SimError,
     scenario::Scenario,
-    snapshot::{Journal, Snapshot},
-    stage::Stage,
+    snapshot::{EventLog, Snapshot},
+    target::SimulationTarget,
     training::losses::{GpuHoursLost, Losses},
-    verdicts::{Verdict, Watched},
+    verdicts::{TrackedAssertion, Verdict},
 };
 
-/// Between two looks, in milliseconds.
-const LOOK_EVERY_MS: u64 = 1_000;
-/// Points of a chart at most.
+/// Interval between assertion checks, in milliseconds.
+const CHECK_INTERVAL_MS: u64 = 1_000;
+/// Maximum number of data points in a chart.
 const SAMPLES: u64 = 600;
-/// Events that a report shows at most; the first half of them and the last half.
+/// Maximum number of events in a report. Half are taken from the start of the run and half from the
+/// end.
 const EXCERPT: usize = 300;
 
-/// How a scenario was played.
+/// The mode in which a scenario runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
-    /// In this process, on a clock that does not wait.
+    /// In this process, on a fake clock.
     Fast,
     /// Against a real group, in real time.
     Live,
@@ -38,51 +39,54 @@ impl fmt::Display for Mode {
     }
 }
 
-/// A scenario that was played.
+/// The results of running a scenario.
 #[derive(Clone, Debug, Serialize)]
 pub struct Run {
-    /// Its name.
+    /// The scenario's name.
     pub scenario: String,
-    /// What it shows.
+    /// The scenario's description.
     pub description: String,
-    /// In which way.
+    /// The mode in which the scenario ran.
     pub mode: Mode,
-    /// What everything random was drawn from.
+    /// The seed of the random number generator.
     pub seed: u64,
-    /// How long it lasted, in milliseconds of its own time.
+    /// Duration of the scenario, in milliseconds of scenario time.
     pub duration_ms: u64,
-    /// Whether every assertion held.
+    /// Whether every assertion passed.
     pub passed: bool,
-    /// What became of each assertion.
+    /// The result of each assertion.
     pub assertions: Vec<Verdict>,
-    /// Machines bought.
+    /// Total number of machines launched.
     pub machines_bought: u32,
-    /// Dollars for the time that machines were had.
+    /// Total cost of all machines, in dollars.
     pub dollars_spent: f64,
-    /// Events in the journal.
+    /// Total number of events in the event log.
     pub events: usize,
-    /// BLAKE3 of the journal in fast mode, where the same file and seed give the same.
+    /// BLAKE3 hash of the event log. Only set in fast mode, where the same file and seed give the
+    /// same hash.
     pub journal_hash: Option<String>,
-    /// What happened.
-    pub timeline: Vec<Done>,
-    /// The fleet over time.
+    /// The timeline steps that were executed.
+    pub timeline: Vec<ExecutedStep>,
+    /// Periodic samples of the fleet's state.
     pub samples: Vec<Sample>,
-    /// The journal, without what happens to every machine.
+    /// An excerpt of the event log, without the routine events that every machine produces.
     pub journal: Vec<Line>,
-    /// Lines that the journal has more than that.
+    /// Number of non-routine events omitted from the excerpt.
     pub journal_left_out: usize,
 }
 
-/// A run with all its figures. [`Run`] can take no new field, because programs of the first release build it.
+/// A [`Run`] with additional metrics. Adding fields to [`Run`] would break code written against
+/// 0.1.0 that constructs it.
 #[derive(Clone, Debug, Serialize)]
 pub struct FullRun {
     #[serde(flatten)]
     pub run: Run,
-    /// The dollars spent by the group's own books, which `navarch cost` reads; none against a live group.
+    /// Total cost in dollars according to the group's accounting, as shown by `navarch cost`.
+    /// `None` in live mode.
     pub(crate) dollars_accounted: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Losses>,
-    /// So far, at each sample; empty without jobs.
+    /// Cumulative GPU-hours lost at each sample. Empty if the scenario has no jobs.
     #[serde(skip)]
     pub(super) lost: Vec<GpuHoursLost>,
 }
@@ -93,82 +97,87 @@ impl From<Run> for FullRun {
     }
 }
 
-/// A step that was carried out.
+/// A timeline step that was executed.
 #[derive(Clone, Debug, Serialize)]
-pub struct Done {
-    /// Milliseconds after the start.
+pub struct ExecutedStep {
+    /// Execution time, in milliseconds since the scenario started.
     pub at_ms: u64,
-    /// What.
+    /// Description of the step.
     pub step: String,
-    /// What it came to; may be empty.
+    /// Description of the step's result. May be empty.
     pub result: String,
 }
 
-/// The fleet at one time.
+/// The old name of [`ExecutedStep`].
+#[deprecated(since = "0.3.0", note = "renamed to `ExecutedStep`")]
+pub type Done = ExecutedStep;
+
+/// The state of the fleet at one point in a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Sample {
-    /// Milliseconds after the start.
+    /// Sample time, in milliseconds since the scenario started.
     pub at_ms: u64,
-    /// By name.
+    /// The state of each pool, by pool name.
     pub pools: BTreeMap<String, PoolSample>,
-    /// So far.
+    /// Number of machines launched so far.
     pub machines_bought: u32,
-    /// So far.
+    /// Total cost so far, in dollars.
     pub dollars_spent: f64,
 }
 
-/// A pool at one time.
+/// The state of a pool at one point in a run.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct PoolSample {
-    /// How many machines it should have.
+    /// The pool's target size.
     pub target: u32,
-    /// How many run, boot or are ordered.
+    /// Number of running, booting and requested machines.
     pub size: u32,
-    /// How many are healthy.
+    /// Number of healthy nodes.
     pub healthy: u32,
-    /// Mean GPU utilisation in percent, where any node tells.
+    /// Mean GPU utilization in percent, if any node reports it.
     pub utilization: Option<f64>,
 }
 
-/// An event of the journal.
+/// An event log entry in a run's report.
 #[derive(Clone, Debug, Serialize)]
 pub struct Line {
-    /// Milliseconds since the Unix epoch.
+    /// Event time, in milliseconds since the Unix epoch.
     pub time_ms: i64,
-    /// What happened.
+    /// The event kind, such as `node-lost`.
     pub kind: String,
-    /// To what.
+    /// The node, pool or other object that the event is about.
     pub subject: String,
-    /// Who did it.
+    /// The user or component that caused the event.
     pub actor: String,
-    /// Why, and what changed.
+    /// The event's reason and changed fields.
     pub text: String,
 }
 
-/// Plays a scenario to its end. An assertion that fails ends nothing.
+/// Runs a scenario to completion. A failed assertion does not stop the run.
 pub(super) async fn play(
     scenario: &Scenario,
     mode: Mode,
-    stage: &mut dyn Stage,
+    stage: &mut dyn SimulationTarget,
 ) -> Result<FullRun, SimError> {
-    let mut watched: Vec<_> = scenario.assertions.iter().cloned().map(Watched::new).collect();
-    let mut marks = scenario.timeline.iter().peekable();
-    let mut journal = Journal::default();
+    let mut watched: Vec<_> =
+        scenario.assertions.iter().cloned().map(TrackedAssertion::new).collect();
+    let mut steps = scenario.timeline.iter().peekable();
+    let mut journal = EventLog::default();
     let (mut timeline, mut samples, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     let sample_every =
-        (scenario.duration_ms / SAMPLES).next_multiple_of(LOOK_EVERY_MS).max(LOOK_EVERY_MS);
+        (scenario.duration_ms / SAMPLES).next_multiple_of(CHECK_INTERVAL_MS).max(CHECK_INTERVAL_MS);
     let mut at_ms = 0;
     let last = loop {
         stage.pass_until(at_ms).await?;
-        while let Some(mark) = marks.next_if(|mark| mark.at_ms <= at_ms) {
+        while let Some(mark) = steps.next_if(|mark| mark.at_ms <= at_ms) {
             let result = stage.perform(&mark.step).await?;
-            timeline.push(Done { at_ms, step: mark.step.to_string(), result });
+            timeline.push(ExecutedStep { at_ms, step: mark.step.to_string(), result });
         }
         journal.extend(stage.events_since(journal.last_index()).await?);
         let is_sample = at_ms % sample_every == 0 || at_ms == scenario.duration_ms;
         if is_sample || watched.iter().any(|one| one.is_open(at_ms)) {
-            let now = stage.look().await?;
-            watched.iter_mut().for_each(|one| one.look(at_ms, &now, &journal));
+            let now = stage.observe().await?;
+            watched.iter_mut().for_each(|one| one.observe(at_ms, &now, &journal));
             if is_sample {
                 samples.push(sample(at_ms, &now));
                 lost.extend(now.losses.map(|losses| losses.gpu_hours_lost));
@@ -177,15 +186,17 @@ pub(super) async fn play(
                 break now;
             }
         }
-        let stops =
-            watched.iter().flat_map(Watched::times_ms).chain(marks.peek().map(|mark| mark.at_ms));
+        let stops = watched
+            .iter()
+            .flat_map(TrackedAssertion::times_ms)
+            .chain(steps.peek().map(|mark| mark.at_ms));
         let latest_ms =
             (at_ms + stage.idle_ms().max(1)).min((at_ms + 1).next_multiple_of(sample_every));
         let next_ms = stops.filter(|ms| *ms > at_ms).fold(latest_ms, u64::min);
-        at_ms = next_ms.next_multiple_of(LOOK_EVERY_MS).min(scenario.duration_ms);
+        at_ms = next_ms.next_multiple_of(CHECK_INTERVAL_MS).min(scenario.duration_ms);
     };
     let assertions: Vec<_> =
-        watched.iter().map(Watched::verdict).chain(stage.invariants()).collect();
+        watched.iter().map(TrackedAssertion::verdict).chain(stage.invariants()).collect();
     let (excerpt, journal_left_out) = excerpt(&journal.events);
     let run = Run {
         scenario: scenario.name.clone(),
@@ -195,7 +206,7 @@ pub(super) async fn play(
         duration_ms: scenario.duration_ms,
         passed: assertions.iter().all(|one| one.passed),
         assertions,
-        machines_bought: last.bought,
+        machines_bought: last.launched,
         dollars_spent: last.spending,
 
         events: journal.events.len(),
@@ -209,28 +220,29 @@ pub(super) async fn play(
 }
 
 fn sample(at_ms: u64, now: &Snapshot) -> Sample {
-    let pools = now.pools.iter().map(|(name, look)| {
-        let (target, size, healthy) = (look.target, look.size, look.healthy);
-        (name.clone(), PoolSample { target, size, healthy, utilization: look.utilization })
+    let pools = now.pools.iter().map(|(name, state)| {
+        let (target, size, healthy) = (state.target, state.size, state.healthy);
+        (name.clone(), PoolSample { target, size, healthy, utilization: state.utilization })
     });
     Sample {
         at_ms,
         pools: pools.collect(),
-        machines_bought: now.bought,
+        machines_bought: now.launched,
         dollars_spent: now.spending,
     }
 }
 
-/// What a person reads a journal for: not the four events that each machine has in any case.
+/// Selects the events to show in a report, skipping the four routine events that every machine
+/// produces. Also returns how many other events were omitted.
 fn excerpt(events: &[FleetEvent]) -> (Vec<Line>, usize) {
     const EVERY_MACHINE: [&str; 4] =
         ["instance-bought", "instance-running", "node-joined", "node-registered"];
-    let told: Vec<_> =
+    let notable: Vec<_> =
         events.iter().filter(|event| !EVERY_MACHINE.contains(&event.kind.as_str())).collect();
-    let left_out = told.len().saturating_sub(EXCERPT);
+    let left_out = notable.len().saturating_sub(EXCERPT);
     let (first, last) = match left_out {
-        0 => (told.as_slice(), &[][..]),
-        _ => (&told[..EXCERPT / 2], &told[told.len() - EXCERPT / 2..]),
+        0 => (notable.as_slice(), &[][..]),
+        _ => (&notable[..EXCERPT / 2], &notable[notable.len() - EXCERPT / 2..]),
     };
     (first.iter().chain(last).map(|event| line(event)).collect(), left_out)
 }

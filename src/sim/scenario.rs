@@ -6,41 +6,41 @@ use super::{
     assertion::Assertion, configuration::Configuration, step::Step, training::plan::TrainingPlan,
 };
 
-/// What is tried out: a fleet, what happens to it, and what must hold.
+/// A simulation scenario: a fleet configuration, a timeline of steps and assertions.
 #[derive(Clone, Debug)]
 pub struct Scenario {
-    /// A short name, as a file would have.
+    /// A short name that is usable as a file name.
     pub name: String,
-    /// What it shows, in one line.
+    /// A one-line description of the scenario.
     pub description: String,
-    /// How long it lasts, in milliseconds.
+    /// Duration of the scenario, in milliseconds.
     pub duration_ms: u64,
-    /// What everything drawn at random is drawn from.
+    /// The seed for all randomness in a run.
     pub seed: u64,
-    /// When it begins, in milliseconds since the Unix epoch.
+    /// Simulated start time, in milliseconds since the Unix epoch.
     pub start_ms: u64,
-    /// The fleet's configuration at the start.
+    /// The initial fleet configuration.
     pub(super) config: Configuration,
-    /// How each provider behaves, by its name; the default for one that is not named.
+    /// Simulated behavior by provider name. Unlisted providers use the defaults.
     pub(super) clouds: BTreeMap<String, CloudPlan>,
-    /// Jobs, and failures at a steady rate.
+    /// Training jobs and random hardware failures, if the scenario has any.
     pub(super) training: Option<TrainingPlan>,
-    /// What happens, the earliest first.
-    pub(super) timeline: Vec<Mark>,
-    /// What must hold, in the file's order.
+    /// The steps to execute, in chronological order.
+    pub(super) timeline: Vec<TimedStep>,
+    /// The assertions, in file order.
     pub(super) assertions: Vec<Assertion>,
 }
 
-/// How a simulated provider behaves.
+/// Settings of a simulated provider.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct CloudPlan {
-    /// From the purchase to a machine that boots its agent.
+    /// Time from a launch request until the machine starts its agent.
     pub(super) boot_delay: Duration,
-    /// From the termination to a machine that is gone.
+    /// Time from a termination request until the machine is gone.
     pub(super) shutdown_delay: Duration,
-    /// How many machines of a type can be live at once; types that are not named: without limit.
+    /// Maximum number of live machines per instance type. Unlisted types are unlimited.
     pub(super) capacity: BTreeMap<String, u32>,
-    /// The provider that its agents name, where that is another one.
+    /// The provider name that agents report, if it differs from the configured name.
     pub(super) agents_name: Option<String>,
 }
 
@@ -52,7 +52,8 @@ impl Default for CloudPlan {
 }
 
 impl CloudPlan {
-    /// A cloud that behaves so, of which a machine without a known type has `gpu_count` GPUs; 0: the default.
+    /// Converts the settings to fake cloud options. Machines of an unknown type get `gpu_count`
+    /// GPUs, or the default count if it is 0.
     pub(super) fn options(&self, gpu_count: u32) -> CloudOptions {
         let default = CloudOptions::default();
         CloudOptions {
@@ -65,33 +66,33 @@ impl CloudPlan {
     }
 }
 
-/// Something that happens.
+/// A timeline step with its scheduled time.
 #[derive(Clone, Debug)]
-pub(super) struct Mark {
-    /// Milliseconds after the start.
+pub(super) struct TimedStep {
+    /// Scheduled time, in milliseconds since the scenario started.
     pub(super) at_ms: u64,
-    /// What.
     pub(super) step: Step,
 }
 
 impl Scenario {
-    /// How many steps the timeline has.
+    /// Returns the number of steps in the timeline.
     pub fn steps(&self) -> usize {
         self.timeline.len()
     }
 
-    /// Whether it has jobs, which only fast mode plays.
+    /// Returns whether the scenario has training jobs, which only fast mode supports.
     #[doc(hidden)]
     pub fn has_jobs(&self) -> bool {
         self.training.is_some()
     }
 
-    /// How many assertions it makes.
+    /// Returns the number of assertions.
     pub fn assertions(&self) -> usize {
         self.assertions.len()
     }
 
-    /// Every configuration that is ever applied, the first first.
+    /// Returns the initial configuration, followed by every configuration that the timeline
+    /// applies.
     pub(super) fn configurations(&self) -> Vec<&Configuration> {
         let applied = self.timeline.iter().filter_map(|mark| match &mark.step {
             Step::Apply(config, _) => Some(&**config),
@@ -99,8 +100,8 @@ impl Scenario {
             | Step::Queue(_)
             | Step::Fail(..)
             | Step::Revive(_)
-            | Step::Drought(_)
-            | Step::DroughtEnds(_)
+            | Step::CapacityOutage(_)
+            | Step::CapacityOutageEnds(_)
             | Step::CloudFault { .. }
             | Step::Cordon(_)
             | Step::Drain(..)

@@ -6,7 +6,7 @@ use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::{FleetState, LogTime, Node, dollars};
 use navarch_health::HealthEvaluator;
 use navarch_host::{Clock, FakeClock, SharedRng, SystemSpawner};
-use navarch_notify::{Channels, Observers};
+use navarch_notify::{NotificationTargets, Observers};
 use navarch_proto::{
     api::{FleetEvent, NodeMetrics, RegisterNodeRequest, ReportHealthRequest},
     fleet::{ApplyFleetSpec, ClearLost, FleetSpec, RegisterNode, proposal::Kind},
@@ -24,39 +24,41 @@ use navarch_store::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    agents::{Agents, Booter, Word, acknowledgement},
-    bills::Bills,
-    cloud::{Cloud, Surroundings},
+    agents::{AgentMessage, Agents, Booter, acknowledgement},
+    cloud::{Cloud, SharedContext},
+    cost_report::CostReport,
     error::SimError,
     scenario::{CloudPlan, Scenario},
-    snapshot::{PoolLook, Snapshot},
+    snapshot::{PoolSnapshot, Snapshot},
     spare_invariants::SpareInvariants,
-    stage::Stage,
     step::Step,
+    target::SimulationTarget,
     training::{hardware::SharedHardware, workload::Workload},
     verdicts::Verdict,
 };
 
-/// How often agents get to speak, in milliseconds.
+/// Interval at which simulated agents are polled, in milliseconds.
 const TICK_MS: u64 = 1_000;
-/// No wake-up here sets off a longer chain of others.
+/// Number of task yields per clock step. It must cover the longest chain of wakeups in the
+/// simulation.
 const YIELDS_PER_STEP: usize = 16;
-/// How long a proposal may take; here none waits.
+/// Timeout for proposals. Proposals never block in a simulation.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Events read at once.
-const EVENTS_AT_ONCE: usize = 100_000;
+/// Maximum number of events per read.
+const EVENT_BATCH_SIZE: usize = 100_000;
 
-/// A replica's control plane in this process, on a clock that only the scene moves, with clouds and agents.
+/// An in-process, single-replica control plane with simulated clouds and agents, driven by a fake
+/// clock.
 pub(super) struct Scene {
     time: Arc<FakeClock>,
     pub(super) store: FleetStore,
     liveness: Arc<Liveness>,
     pub(super) agents: Arc<Agents>,
     pub(super) clouds: BTreeMap<String, Arc<Cloud>>,
-    bills: Arc<Bills>,
+    bills: Arc<CostReport>,
     judge: HealthEvaluator,
-    /// Draws which nodes a step applies to.
-    pub(super) chance: SharedRng,
+    /// Selects the nodes that a step applies to.
+    pub(super) rng: SharedRng,
     start_ms: u64,
     now_ms: u64,
     stop: CancellationToken,
@@ -65,22 +67,23 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    /// A leader with the scenario's first configuration and no machine yet. Runs on the runtime of the caller, which
-    /// must be one of a single thread for the same scenario to be played the same again.
+    /// Starts a leader with the scenario's initial configuration and no machines. Uses the caller's
+    /// runtime, which must be single-threaded for runs to be reproducible.
     pub(super) async fn start(scenario: &Scenario) -> Result<Self, SimError> {
         let time = FakeClock::settling(scenario.start_ms, YIELDS_PER_STEP);
         let clock = Clock::fake(Arc::clone(&time));
         let (machine, views) = FleetMachine::new();
         let group = LocalGroup::new(Box::new(machine), 1, clock.clone());
         let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
-        // Each with draws of its own, so that one more draw here changes nothing there.
-        let chance =
-            |place: u64| SharedRng::seeded(scenario.seed.wrapping_mul(8).wrapping_add(place));
+        // Each component gets a separate random stream, so that an extra draw in one does not
+        // affect the others.
+        let rng =
+            |stream: u64| SharedRng::seeded(scenario.seed.wrapping_mul(8).wrapping_add(stream));
         let named = |(provider, plan): (&String, &CloudPlan)| {
             Some((provider.clone(), plan.agents_name.clone()?))
         };
-        let agents = Agents::new(scenario.clouds.iter().filter_map(named).collect(), chance(0));
-        let around = Surroundings {
+        let agents = Agents::new(scenario.clouds.iter().filter_map(named).collect(), rng(0));
+        let context = SharedContext {
             clock: clock.clone(),
             spawner: SystemSpawner::current(),
             booter: Arc::new(Booter {
@@ -91,8 +94,8 @@ impl Scene {
             bills: Arc::default(),
         };
         let workload =
-            scenario.training.as_ref().zip(around.hardware.clone()).map(|(plan, hardware)| {
-                Workload::new((scenario, plan), (hardware, Arc::clone(&agents)), &chance(3))
+            scenario.training.as_ref().zip(context.hardware.clone()).map(|(plan, hardware)| {
+                Workload::new((scenario, plan), (hardware, Arc::clone(&agents)), &rng(3))
             });
         let scene = Self {
             workload,
@@ -101,33 +104,34 @@ impl Scene {
             store,
             liveness: Arc::default(),
             agents,
-            clouds: clouds(scenario, &around),
-            bills: Arc::clone(&around.bills),
+            clouds: clouds(scenario, &context),
+            bills: Arc::clone(&context.bills),
             judge: HealthEvaluator::default(),
-            chance: chance(1),
+            rng: rng(1),
             start_ms: scenario.start_ms,
             now_ms: 0,
             stop: CancellationToken::new(),
         };
-        scene.lead(&around, chance(2));
+        scene.lead(&context, rng(2));
         group.elect(Some(ReplicaId(1)));
         scene.time.advance(Duration::ZERO).await;
         scene.apply(&scenario.config.fleet, false).await?;
         Ok(scene)
     }
 
-    /// Starts what runs on a leader.
-    fn lead(&self, around: &Surroundings, chance: SharedRng) {
+    /// Starts the leader and its controllers.
+    fn lead(&self, context: &SharedContext, rng: SharedRng) {
         let known = self.clouds.clone();
-        let build: navarch_controllers::Build = Box::new(move |spec| {
+        let build: navarch_controllers::ProviderFactory = Box::new(move |spec| {
             let cloud = known.get(&spec.name).ok_or("there is no such simulated cloud")?;
             Ok(Arc::clone(cloud) as Arc<dyn Provider>)
         });
-        let providers = Providers::built_by(build, "simulation".to_owned(), around.clock.clone());
+        let providers = Providers::built_by(build, "simulation".to_owned(), context.clock.clone());
         let liveness = Arc::clone(&self.liveness);
-        let providers = Arc::new(providers.with_chance(chance));
-        // What was reported and what agents tell; a Prometheus server is none of the simulation.
-        let metrics = Sources::new(around.clock.clone())
+        let providers = Arc::new(providers.with_chance(rng));
+        // The simulation has only pushed metrics and heartbeat metrics. Prometheus is not
+        // simulated.
+        let metrics = Sources::new(context.clock.clone())
             .with(Arc::new(Pushed::default()))
             .with(Arc::new(Heartbeats::new(Arc::clone(&liveness))));
         let metrics = Arc::new(metrics);
@@ -136,8 +140,9 @@ impl Scene {
             providers,
             metrics,
             autoscalers: Autoscalers::default(),
-            // A real workload system must not hear of simulated nodes: whatever is configured, drains end at once.
-            notifiers: Arc::new(Notifiers::built_by(Box::new(|_| Ok(Channels::noop())))),
+            // Notifiers are always no-ops, so that no real workload system is notified about
+            // simulated nodes. Drains therefore finish immediately.
+            notifiers: Arc::new(Notifiers::built_by(Box::new(|_| Ok(NotificationTargets::noop())))),
             observers: Observers::default(),
         };
         let parts = LeaderParts {
@@ -145,19 +150,19 @@ impl Scene {
             liveness,
             controllers: Arc::new(move || navarch_controllers::all(&parts)),
             reports: Reports::default(),
-            spawner: Arc::clone(&around.spawner),
+            spawner: Arc::clone(&context.spawner),
             name: "simulation".to_owned(),
             half_lease: Duration::from_millis(300),
         };
         let leader = Leader::new(parts, "simulation".to_owned());
-        around.spawner.spawn("leader", leader.run(self.stop.clone()));
+        context.spawner.spawn("leader", leader.run(self.stop.clone()));
     }
 
     pub(super) fn fleet(&self) -> Arc<FleetState> {
         self.store.view().fleet
     }
 
-    /// As an operator.
+    /// Submits a proposal with the actor `operator`.
     pub(super) async fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
         self.propose_as(kind, "operator".to_owned()).await
     }
@@ -174,7 +179,8 @@ impl Scene {
         Ok(())
     }
 
-    /// Passes over time in which nothing happens. Controllers run once afterwards, and find the heartbeats as they would be.
+    /// Fast-forwards through an idle period. Heartbeats are backfilled, and controllers run once
+    /// afterward.
     fn skip(&mut self, ms: u64) {
         self.time.skip(Duration::from_millis(ms));
         self.now_ms += ms;
@@ -185,40 +191,48 @@ impl Scene {
             self.start_ms + self.now_ms,
             |id, age_ms, metrics| {
                 if let Some(node) = fleet.node(id) {
-                    self.liveness.beat(node.number, log_ms - age_ms, Some(metrics), interval_ms);
+                    self.liveness.record_heartbeat(
+                        node.number,
+                        log_ms - age_ms,
+                        Some(metrics),
+                        interval_ms,
+                    );
                 }
             },
         );
     }
 
-    /// Lets every agent say what it has to say by now.
-    async fn let_agents_speak(&self) -> Result<(), SimError> {
+    /// Delivers all agent messages that are due.
+    async fn deliver_agent_messages(&self) -> Result<(), SimError> {
         let fleet = self.fleet();
         let (settings, nodes) = (Arc::clone(fleet.settings()), fleet.node_count());
         let interval_ms = interval_hint_ms(&settings, nodes);
         let now_ms = self.store.clock().wall_ms();
-        for word in self.agents.speak(&settings, interval_ms, now_ms) {
-            match word {
-                Word::Register(request) => self.register(*request).await,
-                Word::Beat(id, metrics) => self.beat(&id, &metrics, interval_ms).await?,
-                Word::Report(report) => self.report(report).await?,
+        for message in self.agents.due_messages(&settings, interval_ms, now_ms) {
+            match message {
+                AgentMessage::Register(request) => self.register(*request).await,
+                AgentMessage::Heartbeat(id, metrics) => {
+                    self.heartbeat(&id, &metrics, interval_ms).await?
+                }
+                AgentMessage::Report(report) => self.report(report).await?,
             }
         }
         Ok(())
     }
 
-    /// Agents carry out what they are told: in a simulation it succeeds, but for repairs that do not help.
-    async fn let_agents_work(&mut self) -> Result<(), SimError> {
+    /// Makes agents execute their pending commands. Every command succeeds, except a repair that
+    /// does not fix the fault.
+    async fn run_agent_commands(&mut self) -> Result<(), SimError> {
         let fleet = self.fleet();
         if let Some(workload) = &mut self.workload {
-            let told = workload.advance(&fleet, self.start_ms + self.now_ms);
-            for (kind, actor) in told {
+            let proposals = workload.advance(&fleet, self.start_ms + self.now_ms);
+            for (kind, actor) in proposals {
                 self.propose_as(kind, actor).await?;
             }
             return Ok(());
         }
         let nodes =
-            fleet.nodes_wanting_attention().filter(|node| self.agents.hears(node.id.as_str()));
+            fleet.inactive_nodes().filter(|node| self.agents.is_responsive(node.id.as_str()));
         let commands = nodes.flat_map(|node| fleet.open_commands_of(node.id.as_str()));
         for command in commands {
             let helps = command
@@ -230,7 +244,7 @@ impl Scene {
         Ok(())
     }
 
-    /// A registration that is refused is tried again.
+    /// Registers a node. If the registration is rejected, the agent retries later.
     async fn register(&self, request: RegisterNodeRequest) {
         let id = request.node_id.clone();
         let register = RegisterNode { request: Some(request), ..RegisterNode::default() };
@@ -239,11 +253,11 @@ impl Scene {
                 let now_ms = self.store.clock().wall_ms();
                 self.agents.registered(&id, self.fleet().settings(), now_ms);
             }
-            Err(error) => tracing::debug!(node = id, %error, "not registered"),
+            Err(error) => tracing::debug!(node = id, %error, "node registration was rejected"),
         }
     }
 
-    async fn beat(
+    async fn heartbeat(
         &self,
         id: &str,
         metrics: &NodeMetrics,
@@ -252,7 +266,7 @@ impl Scene {
         let fleet = self.fleet();
         let Some(node) = fleet.node(id) else { return Ok(()) };
         let seen_ms = self.store.log_time_ms();
-        self.liveness.beat(node.number, seen_ms, Some(metrics), interval_ms);
+        self.liveness.record_heartbeat(node.number, seen_ms, Some(metrics), interval_ms);
         if node.is_lost() {
             let clear = ClearLost { node_id: id.to_owned(), seen_ms };
             self.propose_as(Kind::ClearLost(clear), format!("agent:{id}")).await?;
@@ -264,7 +278,7 @@ impl Scene {
         let fleet = self.fleet();
         let Some(node) = fleet.node(&report.node_id) else { return Ok(()) };
         let now_ms = self.store.log_time_ms();
-        // Agents in a simulation send each report once.
+        // Simulated agents never retry a report, so the time is a unique request ID.
         let request_id = now_ms.to_string();
         let came = (LogTime::from_ms(now_ms), request_id.as_str());
         let verdict = self.judge.judge(&fleet, &report, came).await?;
@@ -276,15 +290,16 @@ impl Scene {
         Ok(())
     }
 
-    /// Mean utilisation of the nodes of a pool that tell theirs.
+    /// Returns the mean GPU utilization of the given nodes, ignoring nodes that report none.
     fn utilization<'a>(
         &self,
         fleet: &FleetState,
         nodes: impl Iterator<Item = &'a Arc<Node>>,
     ) -> Option<f64> {
-        let told = |node: &'a Arc<Node>| self.liveness.last_seen(fleet, node.number)?.utilization;
+        let reported =
+            |node: &'a Arc<Node>| self.liveness.last_seen(fleet, node.number)?.utilization;
         let (sum, count) = nodes
-            .filter_map(told)
+            .filter_map(reported)
             .fold((0.0, 0_u32), |(sum, count), one| (sum + f64::from(one), count + 1));
         (count > 0).then(|| sum / f64::from(count))
     }
@@ -296,20 +311,20 @@ impl Drop for Scene {
     }
 }
 
-/// A cloud for each provider of any configuration.
-fn clouds(scenario: &Scenario, around: &Surroundings) -> BTreeMap<String, Arc<Cloud>> {
+/// Creates a simulated cloud for each provider in any of the scenario's configurations.
+fn clouds(scenario: &Scenario, context: &SharedContext) -> BTreeMap<String, Arc<Cloud>> {
     let configurations = scenario.configurations();
     let specs = configurations.iter().flat_map(|config| &config.fleet.providers);
     let cloud = |spec: &navarch_proto::fleet::ProviderSpec| {
         let plan = scenario.clouds.get(&spec.name).cloned().unwrap_or_default();
-        let cloud = Cloud::new(&spec.name, &plan, spec.gpu_count, around);
+        let cloud = Cloud::new(&spec.name, &plan, spec.gpu_count, context);
         (spec.name.clone(), Arc::new(cloud))
     };
     specs.map(cloud).collect()
 }
 
 #[async_trait]
-impl Stage for Scene {
+impl SimulationTarget for Scene {
     async fn pass_until(&mut self, at_ms: u64) -> Result<(), SimError> {
         if at_ms > self.now_ms + TICK_MS {
             self.skip(at_ms - self.now_ms - TICK_MS);
@@ -318,11 +333,11 @@ impl Stage for Scene {
             let tick = TICK_MS.min(at_ms - self.now_ms);
             self.time.advance(Duration::from_millis(tick)).await;
             self.now_ms += tick;
-            self.let_agents_speak().await?;
-            self.let_agents_work().await?;
+            self.deliver_agent_messages().await?;
+            self.run_agent_commands().await?;
             self.invariants.check(&self.fleet());
         }
-        // What they said is heeded now, not at the next tick.
+        // Advancing by zero lets controllers react to the agents' messages before the next tick.
         self.time.advance(Duration::ZERO).await;
         Ok(())
     }
@@ -343,36 +358,36 @@ impl Stage for Scene {
         done.map_err(|reason| SimError::Step { step: step.to_string(), reason })
     }
 
-    async fn look(&mut self) -> Result<Snapshot, SimError> {
+    async fn observe(&mut self) -> Result<Snapshot, SimError> {
         let fleet = self.fleet();
         let now = LogTime::from_ms(self.start_ms + self.now_ms);
         let total = self.bills.total(now.as_ms());
-        let look = |pool: &Arc<navarch_fleet::Pool>| {
+        let state = |pool: &Arc<navarch_fleet::Pool>| {
             let info = fleet.pool_info(pool);
             let utilization = self.utilization(&fleet, fleet.nodes_in_pool(&info.name));
-            let look = PoolLook {
+            let state = PoolSnapshot {
                 target: info.target,
                 size: info.size,
                 healthy: info.healthy_nodes,
                 utilization,
                 peak: total.peaks.get(&info.name).copied().unwrap_or(0),
             };
-            (info.name, look)
+            (info.name, state)
         };
         Ok(Snapshot {
-            pools: fleet.pools().map(look).collect(),
+            pools: fleet.pools().map(state).collect(),
             machines: total.machines,
-            bought: total.bought,
+            launched: total.launched,
             spending: total.spending,
             accounted: Some(dollars(fleet.spending((0, u32::MAX), now).values().sum())),
-            bought_twice: total.bought_twice,
+            duplicate_launches: total.duplicate_launches,
             losses: self.workload.as_ref().map(Workload::losses),
         })
     }
 
     async fn events_since(&mut self, index: u64) -> Result<Vec<FleetEvent>, SimError> {
         let fleet = self.fleet();
-        let events = fleet.events_since(index, EVENTS_AT_ONCE);
+        let events = fleet.events_since(index, EVENT_BATCH_SIZE);
         Ok(events.map(|event| FleetEvent::clone(event)).collect())
     }
 }

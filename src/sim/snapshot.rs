@@ -5,48 +5,48 @@ use prost::Message as _;
 
 use super::training::losses::Losses;
 
-/// What is seen of a fleet at one time.
+/// The observed state of a fleet at one point in time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot {
-    /// By name.
-    pub(super) pools: BTreeMap<String, PoolLook>,
-    /// Machines that providers have, by provider and pool.
+    /// The state of each pool, by pool name.
+    pub(super) pools: BTreeMap<String, PoolSnapshot>,
+    /// Number of live machines by provider and pool.
     pub(super) machines: BTreeMap<(String, String), u32>,
-    /// Machines bought so far.
-    pub(super) bought: u32,
-    /// Dollars for the time that machines were had so far.
+    /// Number of machines launched so far.
+    pub(super) launched: u32,
+    /// Total cost so far, in dollars, as recorded by the simulated clouds.
     pub(super) spending: f64,
-    /// The same by the group's own books; none: it was not asked.
+    /// Total cost so far according to the group's accounting. `None` in live mode.
     pub(super) accounted: Option<f64>,
-    /// What failures cost the jobs so far; none: there are no jobs.
+    /// The jobs' losses from failures so far. `None` if the scenario has no jobs.
     pub(super) losses: Option<Losses>,
-    /// Orders that were answered with more than one machine.
-    pub(super) bought_twice: Vec<String>,
+    /// Launch requests that produced more than one machine.
+    pub(super) duplicate_launches: Vec<String>,
 }
 
-/// What is seen of a pool.
+/// The observed state of a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct PoolLook {
+pub(super) struct PoolSnapshot {
     pub(super) target: u32,
     pub(super) size: u32,
     pub(super) healthy: u32,
-    /// Mean GPU utilisation in percent, where any node tells.
+    /// Mean GPU utilization in percent, if any node reports it.
     pub(super) utilization: Option<f64>,
-    /// The most machines that it had at any instant so far.
+    /// Peak number of machines in the pool so far.
     pub(super) peak: u32,
 }
 
-/// All events so far.
+/// All fleet events of a run so far.
 #[derive(Debug, Default)]
-pub(super) struct Journal {
+pub(super) struct EventLog {
     pub(super) events: Vec<FleetEvent>,
-    /// Orders that take the place of others.
+    /// Number of launch requests that replace another instance.
     pub(super) replacements: u32,
     hasher: blake3::Hasher,
 }
 
-impl Journal {
-    /// Takes the events that came since the last time.
+impl EventLog {
+    /// Appends newly read events.
     pub(super) fn extend(&mut self, events: Vec<FleetEvent>) {
         for event in &events {
             let replaces = |change: &navarch_proto::api::FieldChange| change.field == "replaces";
@@ -58,12 +58,12 @@ impl Journal {
         self.events.extend(events);
     }
 
-    /// The index of the newest event; 0: there is none.
+    /// Returns the index of the newest event, or 0 if there are no events.
     pub(super) fn last_index(&self) -> u64 {
         self.events.last().map_or(0, |event| event.index)
     }
 
-    /// How many events of a kind there were, of a subject or of any.
+    /// Counts the events of one kind, optionally filtered by subject.
     pub(super) fn count(&self, kind: &str, subject: Option<&str>) -> u32 {
         let these = self.events.iter().filter(|event| {
             event.kind == kind && subject.is_none_or(|subject| subject == event.subject)
@@ -71,7 +71,7 @@ impl Journal {
         u32::try_from(these.count()).unwrap_or(u32::MAX)
     }
 
-    /// BLAKE3 of all events, in hexadecimal.
+    /// Returns the BLAKE3 hash of all events, in hexadecimal.
     pub(super) fn hash(&self) -> String {
         self.hasher.finalize().to_hex().to_string()
     }

@@ -7,17 +7,17 @@ use super::verdicts::Verdict;
 
 const EARLY: &str = "no spare takes jobs before it is needed";
 const ABOVE: &str = "no pool with spares grows above its maximum";
-const TWICE: &str = "no spare is used twice at once";
+const TWICE: &str = "no spare is activated twice";
 
-/// What must hold for spares in every run. Goes by the journal and counts by itself, so that it does not repeat a mistake of the
-/// state machine.
+/// Checks the invariants for spares in every run. It derives its counts from the event log, so that
+/// it does not share a bug with the state machine.
 #[derive(Default)]
 pub(super) struct SpareInvariants {
     event_index: u64,
     reserved: u32,
     activated: u32,
     spares: BTreeSet<String>,
-    /// The nodes that take jobs.
+    /// IDs of the nodes that accept jobs.
     active: BTreeSet<String>,
     occupancy: BTreeMap<String, u32>,
     /// The first violation of each invariant.
@@ -25,7 +25,7 @@ pub(super) struct SpareInvariants {
 }
 
 impl SpareInvariants {
-    /// Checks what happened since the last call.
+    /// Checks the events since the previous call.
     pub(super) fn check(&mut self, fleet: &FleetState) {
         for event in fleet.events_since(self.event_index, usize::MAX) {
             self.follow(fleet, event);
@@ -34,7 +34,8 @@ impl SpareInvariants {
         let pools = fleet.spec().map_or(&[][..], |spec| &spec.pools).iter();
         for spec in pools.filter(|spec| spec.spares > 0 || !spec.spares_from.is_empty()) {
             let now = fleet.pool_counts(&spec.name).occupancy();
-            // A new configuration may lower the maximum below what is there.
+            // A new configuration may lower the maximum below the current size, so only growth is a
+            // violation.
             let before = self.occupancy.insert(spec.name.clone(), now).unwrap_or(0);
             if now > spec.max_nodes.max(before) {
                 self.violations
@@ -57,7 +58,7 @@ impl SpareInvariants {
         } else if event.kind == EventKind::SpareActivated.as_str() {
             self.activated += 1;
             if !self.spares.remove(id) {
-                self.violations.entry(TWICE).or_insert_with(|| format!("{id} stepped in again"));
+                self.violations.entry(TWICE).or_insert_with(|| format!("{id} was activated again"));
             }
             let Some(pool) =
                 fleet.node(id).and_then(|node| fleet.pool(node.pool.as_ref()?.as_str()))
@@ -76,9 +77,9 @@ impl SpareInvariants {
         }
     }
 
-    /// None for a run without spares.
+    /// Returns the result of each invariant, or an empty list if the run has no spares.
     pub(super) fn verdicts(&self) -> Vec<Verdict> {
-        let seen = format!("{} spares reserved, {} stepped in", self.reserved, self.activated);
+        let seen = format!("{} spares reserved, {} activated", self.reserved, self.activated);
         let verdict = |claim: &str| Verdict {
             name: "invariant".to_owned(),
             claim: claim.to_owned(),

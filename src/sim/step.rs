@@ -6,134 +6,132 @@ use navarch_provider::fake::CloudFault;
 
 use super::configuration::Configuration;
 
-/// What happens at one time.
+/// An action in a scenario's timeline.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// The GPUs of a pool become busier or less busy.
+    /// Changes the GPU utilization of a pool.
     Load(Load),
-    /// Somebody reports figures of a pool.
+    /// Reports job queue metrics for a pool.
     Queue(Queue),
-    /// Agents or machines fail.
+    /// Injects a failure into agents or machines.
     Fail(Choice, Failure),
-    /// What failed and still has its machine works again.
+    /// Clears injected failures from nodes whose machines still exist.
     Revive(Choice),
-    /// A provider sells nothing more.
-    Drought(Drought),
-    /// It sells again.
-    DroughtEnds(Drought),
-    /// Something is wrong with a provider as a whole from now on, or nothing any more.
+    /// Starts a capacity outage at a provider.
+    CapacityOutage(CapacityOutage),
+    /// Ends a capacity outage at a provider.
+    CapacityOutageEnds(CapacityOutage),
+    /// Sets or clears a fault that affects a whole provider.
     CloudFault {
-        /// The provider.
         provider: String,
-        /// What.
+        /// The fault to set, or `None` to clear it.
         fault: Option<CloudFault>,
     },
-    /// Nodes take no new work.
+    /// Cordons nodes.
     Cordon(Choice),
-    /// Nodes give their work away; the deadline in milliseconds, 0: none.
+    /// Drains nodes with a deadline in milliseconds, or without one if it is 0.
     Drain(Choice, u64),
-    /// Nodes take work again.
+    /// Uncordons nodes.
     Uncordon(Choice),
-    /// An operator sets a pool's target.
+    /// Sets a pool's target size, as an operator would.
     Scale {
-        /// The pool.
         pool: String,
-        /// Its target.
+        /// The new target size.
         nodes: u32,
-        /// How long the autoscaler keeps off, in milliseconds.
+        /// How long the autoscaler must leave the target unchanged, in milliseconds.
         hold_ms: u64,
     },
-    /// A pool buys and gives back nothing, or goes on.
+    /// Pauses or resumes a pool. A paused pool neither launches nor terminates machines.
     Pause {
-        /// The pool.
         pool: String,
-        /// Whether it goes on.
+        /// Whether the step resumes the pool instead of pausing it.
         resumes: bool,
     },
-    /// Another configuration is applied; with force, what it leaves out is removed although it has machines.
+    /// Applies a new configuration. If the force flag is set, omitted pools and providers are
+    /// removed even if they have machines.
     Apply(Box<Configuration>, bool),
 }
 
-/// How busy a pool's GPUs become.
+/// A change in a pool's GPU utilization.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Load {
-    /// The pool.
     pub(super) pool: String,
-    /// Percent.
+    /// The final utilization, in percent.
     pub(super) to: f64,
-    /// How long it takes until then, in milliseconds; 0: at once.
+    /// Duration of the ramp to the final utilization, in milliseconds. With 0, the change is
+    /// immediate.
     pub(super) over_ms: u64,
 }
 
-/// What is reported of a pool's jobs; what is not given stays as it was reported before.
+/// Job queue metrics for a pool. Omitted values keep their previously reported value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Queue {
-    /// The pool.
     pub(super) pool: String,
-    /// Jobs that wait or run.
+    /// Number of pending and running jobs.
     pub(super) depth: Option<u32>,
-    /// Jobs that wait.
+    /// Number of pending jobs.
     pub(super) pending: Option<u32>,
-    /// How long the figures hold, in milliseconds.
+    /// How long the metrics stay valid, in milliseconds.
     pub(super) ttl_ms: u64,
 }
 
-/// Some nodes of a pool, drawn from the scenario's seed.
+/// A random selection of a pool's nodes, determined by the scenario's seed.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Choice {
-    /// The pool.
     pub(super) pool: String,
-    /// How many of those that the step can apply to.
+    /// How many of the nodes eligible for the step to select.
     pub(super) count: Count,
 }
 
-/// How many nodes.
+/// The number of nodes that a step selects.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Count {
-    /// All.
+    /// All eligible nodes.
     All,
-    /// So many.
+    /// A fixed number of nodes.
     Nodes(u32),
-    /// Of the nodes there are, rounded up.
+    /// A percentage of the eligible nodes, rounded up.
     Percent(f64),
 }
 
 impl Count {
-    /// How many of `there`.
-    pub(super) fn of(self, there: usize) -> usize {
+    /// Returns how many nodes to select out of `available`.
+    pub(super) fn of(self, available: usize) -> usize {
         match self {
-            Self::All => there,
-            Self::Nodes(nodes) => there.min(nodes as usize),
+            Self::All => available,
+            Self::Nodes(nodes) => available.min(nodes as usize),
             #[allow(
                 clippy::cast_possible_truncation,
                 clippy::cast_sign_loss,
                 clippy::cast_precision_loss,
                 reason = "a share of a number of nodes lies between 0 and that number"
             )]
-            Self::Percent(percent) => there.min((there as f64 * percent / 100.0).ceil() as usize),
+            Self::Percent(percent) => {
+                available.min((available as f64 * percent / 100.0).ceil() as usize)
+            }
         }
     }
 }
 
-/// How nodes fail.
+/// A failure to inject into a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// The agent says nothing more; the machine stays.
+    /// The agent stops sending messages, but the machine keeps running.
     Silent,
-    /// The machine is gone, and its provider does not know it any more.
+    /// The machine disappears from its provider.
     Vanish,
-    /// A GPU reports this XID once. Its agent's repairs below the one that mends it fail; none: any does.
+    /// A GPU reports this XID once. The optional action is the least disruptive repair that
+    /// succeeds. If omitted, any repair succeeds.
     Xid(u32, Option<RepairAction>),
-    /// A health check of this name is unhealthy until the node is revived.
+    /// The named health check reports unhealthy until the node is revived.
     Check(String),
 }
 
-/// A provider that has nothing to sell.
+/// A capacity outage at a provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Drought {
-    /// The provider.
+pub(super) struct CapacityOutage {
     pub(super) provider: String,
-    /// Of this type alone; none: of all.
+    /// The affected instance type, or `None` for all types.
     pub(super) instance_type: Option<String>,
 }
 
@@ -146,15 +144,19 @@ impl fmt::Display for Step {
             }
             Self::Queue(Queue { pool, depth, pending, .. }) => {
                 write!(formatter, "report of {pool}:")?;
-                let figures = [("jobs", depth), ("waiting jobs", pending)];
-                let told = figures.iter().filter_map(|(what, count)| count.map(|one| (what, one)));
-                let told: Vec<_> = told.map(|(what, count)| format!(" {count} {what}")).collect();
-                formatter.write_str(&told.join(","))
+                let metrics = [("jobs", depth), ("waiting jobs", pending)];
+                let reported =
+                    metrics.iter().filter_map(|(what, count)| count.map(|one| (what, one)));
+                let reported: Vec<_> =
+                    reported.map(|(what, count)| format!(" {count} {what}")).collect();
+                formatter.write_str(&reported.join(","))
             }
             Self::Fail(choice, failure) => write!(formatter, "fail {choice}: {failure}"),
             Self::Revive(choice) => write!(formatter, "revive {choice}"),
-            Self::Drought(drought) => write!(formatter, "drought at {drought}"),
-            Self::DroughtEnds(drought) => write!(formatter, "drought ends at {drought}"),
+            Self::CapacityOutage(outage) => write!(formatter, "capacity outage at {outage}"),
+            Self::CapacityOutageEnds(outage) => {
+                write!(formatter, "capacity outage ends at {outage}")
+            }
             Self::CloudFault { provider, fault: Some(fault) } => {
                 write!(formatter, "fault of {provider}: {}", fault.name())
             }
@@ -194,7 +196,7 @@ impl fmt::Display for Failure {
     }
 }
 
-impl fmt::Display for Drought {
+impl fmt::Display for CapacityOutage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.provider)?;
         match &self.instance_type {

@@ -3,38 +3,38 @@ use serde::Serialize;
 
 use super::{
     assertion::{Assertion, Finding, When},
-    snapshot::{Journal, Snapshot},
+    snapshot::{EventLog, Snapshot},
 };
 
-/// What became of an assertion.
+/// The result of an assertion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Verdict {
-    /// What a person calls it.
+    /// Display name of the assertion.
     pub name: String,
-    /// What must hold.
+    /// Description of the asserted condition.
     pub claim: String,
-    /// When.
+    /// Description of the time or period in which the condition had to be true.
     pub when: String,
-    /// Whether it held.
+    /// Whether the assertion passed.
     pub passed: bool,
-    /// What was seen, and when.
+    /// The observed values and the time of the observation.
     pub evidence: String,
 }
 
-/// An assertion that is being watched.
-pub(super) struct Watched {
+/// Tracks the result of an assertion during a run.
+pub(super) struct TrackedAssertion {
     assertion: Assertion,
     verdict: Option<(bool, String)>,
-    /// What was seen last.
+    /// The most recently observed values.
     last: String,
 }
 
-impl Watched {
+impl TrackedAssertion {
     pub(super) fn new(assertion: Assertion) -> Self {
-        Self { assertion, verdict: None, last: "it was never looked at".to_owned() }
+        Self { assertion, verdict: None, last: "never evaluated".to_owned() }
     }
 
-    /// When its time begins and ends.
+    /// Returns the start and end of the assertion's period.
     pub(super) fn times_ms(&self) -> [u64; 2] {
         match self.assertion.when {
             When::At(at_ms) => [at_ms, at_ms],
@@ -44,13 +44,13 @@ impl Watched {
         }
     }
 
-    /// Whether its time has come and it is not decided yet.
+    /// Returns whether the assertion's period has started and its result is still undecided.
     pub(super) fn is_open(&self, at_ms: u64) -> bool {
         self.verdict.is_none() && self.times_ms()[0] <= at_ms
     }
 
-    /// Looks, if it is time to.
-    pub(super) fn look(&mut self, at_ms: u64, now: &Snapshot, journal: &Journal) {
+    /// Evaluates the assertion if it is open at `at_ms`.
+    pub(super) fn observe(&mut self, at_ms: u64, now: &Snapshot, journal: &EventLog) {
         if !self.is_open(at_ms) {
             return;
         }
@@ -67,7 +67,7 @@ impl Watched {
         }
     }
 
-    /// What became of it; one whose time never came has failed.
+    /// Returns the assertion's result. An assertion that is still undecided fails.
     pub(super) fn verdict(&self) -> Verdict {
         let (passed, evidence) = match &self.verdict {
             Some((passed, evidence)) => (*passed, evidence.clone()),
@@ -86,23 +86,22 @@ impl Watched {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::assertion::{Claim, Range};
+    use crate::assertion::{Condition, Range};
 
-    fn outcome(when: When, bought: &[u32]) -> (bool, String) {
-        let claim = Claim::MachinesBought(Range { min: Some(2.0), max: Some(3.0) });
-        let mut watched = Watched::new(Assertion { name: String::new(), when, claim });
-        for (at_ms, bought) in (0..).step_by(1_000).zip(bought) {
-            let now = Snapshot { bought: *bought, ..Snapshot::default() };
-            watched.look(at_ms, &now, &Journal::default());
+    fn outcome(when: When, launched: &[u32]) -> (bool, String) {
+        let claim = Condition::MachinesLaunched(Range { min: Some(2.0), max: Some(3.0) });
+        let mut watched = TrackedAssertion::new(Assertion { name: String::new(), when, claim });
+        for (at_ms, launched) in (0..).step_by(1_000).zip(launched) {
+            let now = Snapshot { launched: *launched, ..Snapshot::default() };
+            watched.observe(at_ms, &now, &EventLog::default());
         }
         let verdict = watched.verdict();
         (verdict.passed, verdict.evidence)
     }
 
-    /// Without it an assertion could pass at a time that it does not speak of.
     #[test]
-    fn assertions_are_judged_in_their_time() {
-        let bought = [0, 2, 3, 4];
+    fn assertions_are_evaluated_only_within_their_period() {
+        let launched = [0, 2, 3, 4];
         let table = [
             (When::At(1_000), true, "machines bought: 2 (at 1s)"),
             (When::At(3_000), false, "machines bought: 4 (at 3s)"),
@@ -110,11 +109,11 @@ mod tests {
             (When::Within(3_000, 3_000), false, "machines bought: 4 (at 3s)"),
             (When::Throughout(1_000, 2_000), true, "machines bought: 3 (at 2s)"),
             (When::Throughout(1_000, 3_000), false, "machines bought: 4 (at 3s)"),
-            (When::At(9_000), false, "it was never looked at"),
+            (When::At(9_000), false, "never evaluated"),
             (When::Throughout(1_000, 9_000), false, "machines bought: 4 (at 3s)"),
         ];
         for (when, passed, evidence) in table {
-            assert_eq!(outcome(when, &bought), (passed, evidence.to_owned()), "{when}");
+            assert_eq!(outcome(when, &launched), (passed, evidence.to_owned()), "{when}");
         }
     }
 }

@@ -3,39 +3,41 @@ use std::net::IpAddr;
 use navarch_host::planted::{self, Bug};
 use navarch_proto::fleet::RequestKey;
 
-/// Who is behind a proposal from outside.
+/// The API caller on whose behalf a proposal is made.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Caller<'a> {
-    /// The token that admitted it, which the log checks again; empty: none of its own.
+    /// The ID of the token that authorized the call, which the state machine checks again. Empty if
+    /// the caller has no individual token.
     pub token_id: &'a str,
-    /// From where it calls.
+    /// The caller's IP address.
     pub origin: Option<IpAddr>,
 }
 
-/// Who proposes something. It goes into the journal with whatever the proposal changes.
+/// The originator of a proposal. The event log records the author with each resulting change.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Author {
     /// `operator`, `agent:<node>`, `controller:<name>` or `replica:<name>`.
     pub actor: String,
-    /// The leader session that fences a controller; 0 for calls from outside.
+    /// The leader session that fences a controller's proposal, or 0 for API calls.
     pub session: u64,
-    /// Under which a retry is answered again instead of taking effect twice.
+    /// The idempotency key. A retry with the same key returns the stored result and is not applied
+    /// again.
     pub request: Option<RequestKey>,
 }
 
 impl Author {
-    /// A caller from outside.
+    /// Returns the author for an API call, which is not fenced by a session.
     pub fn caller(actor: impl Into<String>) -> Self {
         Self { actor: actor.into(), session: 0, request: None }
     }
 
-    /// A control loop of the leader whose session is `session`.
+    /// Returns the author for the named controller, fenced by `session`.
     pub fn controller(name: &str, session: u64) -> Self {
         let session = if planted::is(Bug::DropFence) { 0 } else { session };
         Self { actor: format!("controller:{name}"), session, request: None }
     }
 
-    /// The same author, whose proposal takes effect once under `request`.
+    /// Sets the idempotency key, so that the proposal is applied at most once per `request`.
     #[must_use]
     pub fn under(mut self, request: RequestKey) -> Self {
         self.request = (!planted::is(Bug::ForgetRequestTable)).then_some(request);

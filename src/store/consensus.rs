@@ -9,37 +9,42 @@ use navarch_cluster::{
 use navarch_host::Instant;
 use tokio::sync::watch;
 
-/// What the store and the leader need of agreement, and no more: a replica of a group, or
-/// [`LocalGroup`](super::LocalGroup) where a test, a simulation or an embedding program wants none.
+/// The consensus operations that the store and the leader need. Implemented by a Raft replica, and
+/// by [`LocalGroup`](super::LocalGroup) for tests, simulations and embedding applications.
 ///
-/// Whoever is answered by [`Consensus::propose`] can read what it wrote: the view is published before the
-/// answer goes out.
+/// [`Consensus::propose`] provides read-your-writes consistency: the new view is published before
+/// the call returns.
 #[async_trait]
 pub trait Consensus: Send + Sync + 'static {
-    /// Has the group agree on `payload`; on the leader only.
+    /// Replicates and applies `payload`. Succeeds only on the leader.
     async fn propose(&self, payload: Bytes, deadline: Instant) -> Result<Applied, ProposeError>;
 
-    /// Returns once everything that was agreed on when the call came is applied here: the index up to which.
+    /// Waits until this replica has applied every entry committed before the call, and returns that
+    /// commit index.
     async fn read_index(&self, deadline: Instant) -> Result<u64, ReadError>;
 
-    /// Who leads.
+    /// Returns a receiver for the current leader and term.
     fn leadership(&self) -> watch::Receiver<Leadership>;
 
-    /// Whether this replica leads and a quorum answered a message that it sent within `age`.
+    /// Returns whether this replica is the leader and a quorum acknowledged a message sent within
+    /// the last `age`.
     fn quorum_acknowledged_within(&self, age: Duration) -> bool;
 
-    /// The lower median of the wall clocks of a majority, in milliseconds since the Unix epoch.
+    /// Returns the lower median of the wall clocks of a majority of replicas, in milliseconds since
+    /// the Unix epoch.
     async fn majority_wall_clock(&self, deadline: Instant) -> Result<u64, ReadError>;
 
-    /// Hands leadership to whichever other voter is most up to date; on the leader only. The new leader.
+    /// Transfers leadership to the most up-to-date other voter and returns its ID. Succeeds only on
+    /// the leader.
     async fn hand_over(&self, deadline: Instant) -> Result<ReplicaId, MembershipError>;
 
-    /// Asks every replica of the group for its build. Within one process there is one build, and nobody to ask.
+    /// Queries the build of every replica in the group. The default returns an empty list, which
+    /// suits a single-process group.
     async fn ask_builds(&self) -> Vec<ReplicaBuild> {
         Vec::new()
     }
 
-    /// Whether an operator keeps the group at its level.
+    /// Returns whether an operator has pinned the group at its current feature level.
     fn level_hold(&self) -> LevelHold {
         LevelHold::default()
     }

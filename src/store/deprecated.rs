@@ -1,9 +1,11 @@
-//! Names of earlier releases.
+//! Aliases for names from earlier releases.
 
 use tokio::sync::watch;
 
 pub use super::Consensus as Agreement;
-use super::{Consensus, FleetStore, LeadershipState};
+use super::{
+    Consensus, FleetStore, LeadershipState, RestoredFleet, SnapshotFileError, ThrottledViews,
+};
 
 /// The old name of [`FleetStore`].
 #[deprecated(since = "0.2.0", note = "renamed to `FleetStore`")]
@@ -12,6 +14,18 @@ pub type Ledger = FleetStore;
 /// The old name of [`LeadershipState`].
 #[deprecated(since = "0.2.0", note = "renamed to `LeadershipState`")]
 pub type Standing = LeadershipState;
+
+/// The old name of [`ThrottledViews`].
+#[deprecated(since = "0.3.0", note = "renamed to `ThrottledViews`")]
+pub type PacedViews = ThrottledViews;
+
+/// The old name of [`RestoredFleet`].
+#[deprecated(since = "0.3.0", note = "renamed to `RestoredFleet`")]
+pub type Adopting = RestoredFleet;
+
+/// The old name of [`SnapshotFileError`].
+#[deprecated(since = "0.3.0", note = "renamed to `SnapshotFileError`")]
+pub type SavedError = SnapshotFileError;
 
 impl FleetStore {
     /// The old name of [`FleetStore::consensus`].

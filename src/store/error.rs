@@ -1,38 +1,38 @@
 use navarch_proto::fleet::{Rejection, RejectionCode};
 
-/// Why a proposal has no accepted outcome. Whoever retries must tell these apart.
+/// The reason a proposal was not accepted. The variant determines whether a retry is safe.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// The state machine refused it. Final, and nothing changed.
+    /// The state machine rejected the proposal. The rejection is final and the state is unchanged.
     #[error("{}", rejection.message)]
     Rejected {
         /// Index of the log entry that was rejected.
         index: u64,
-        /// Code and message.
+        /// The rejection's code and message.
         rejection: Rejection,
     },
-    /// It never entered the log: safe to try again, here or elsewhere.
+    /// The proposal never entered the log, so it is safe to retry on any replica.
     #[error("not proposed: {reason}")]
     NotProposed {
-        /// What stood in the way.
+        /// Why the proposal could not be appended.
         reason: String,
     },
-    /// It is larger than the log takes. Final: the same proposal never fits.
+    /// The proposal exceeds the maximum log entry size. Retrying cannot succeed.
     #[error("{reason}")]
     TooLarge {
-        /// Size and limit.
+        /// A message with the proposal's size and the limit.
         reason: String,
     },
-    /// It may or may not take effect: only a retry under the same request id is safe.
+    /// The proposal may or may not be applied. A retry is safe only with the same request ID.
     #[error("the outcome is unknown: {reason}")]
     Unknown {
-        /// What happened to the wait.
+        /// Why no outcome was received.
         reason: String,
     },
 }
 
 impl ProposeError {
-    /// The rejection's code, if it is one.
+    /// Returns the rejection code if the state machine rejected the proposal.
     pub fn rejection_code(&self) -> Option<RejectionCode> {
         match self {
             Self::Rejected { rejection, .. } => Some(rejection.code()),
@@ -55,7 +55,7 @@ impl From<navarch_cluster::ProposeError> for ProposeError {
     }
 }
 
-/// No up-to-date state could be read in time.
+/// A linearizable read did not complete before its deadline.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("no up-to-date read: {reason}")]
 pub struct ReadError {

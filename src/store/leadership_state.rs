@@ -1,21 +1,22 @@
-/// Whether this replica may act as leader. Raft's leadership alone is not enough: a leader acts only within
-/// a session, which opens after everything before it has been applied.
+/// Whether this replica may act as leader. Winning the Raft election is not enough: a leader acts
+/// only within a session, which opens after all earlier entries have been applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LeadershipState {
-    /// Another replica leads, or none does.
+    /// Another replica is the leader, or there is no leader.
     #[default]
     Following,
-    /// This replica was elected to lead the Raft group, and opens its session once a quorum confirms that.
+    /// This replica won the Raft election and opens its session once a quorum confirms its
+    /// leadership.
     Opening,
-    /// This replica leads, in the session that is named by the log index of its opening entry.
+    /// This replica is the leader and has an open session.
     Leading {
-        /// The session id.
+        /// The session ID, which is the log index of the entry that opened the session.
         session: u64,
     },
 }
 
 impl LeadershipState {
-    /// The open session, if this replica leads one.
+    /// Returns the session ID if this replica has an open leader session.
     pub fn session(self) -> Option<u64> {
         match self {
             Self::Leading { session } => Some(session),

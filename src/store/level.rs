@@ -6,31 +6,32 @@ use navarch_proto::fleet::{Rejection, RejectionCode, proposal::Kind};
 
 use super::{FleetStore, ProposeError};
 
-/// How long every replica must have run a build that knows the next level before it is raised without an operator:
-/// time to find out that the new build has to go.
+/// How long every replica must run a build that supports the next feature level before the level is
+/// raised automatically. This leaves time to roll back a bad build.
 const TRIAL: Duration = Duration::from_hours(24);
 
-/// What the group's next level waits for.
+/// The preconditions for raising the group's feature level.
 #[derive(Clone, Debug, Default)]
 pub struct NextLevel {
-    /// The level of the group.
+    /// The group's current feature level.
     pub level: u32,
-    /// The next one; none: this build knows no higher one.
+    /// The next feature level, or `None` if this build supports no higher level.
     pub next: Option<u32>,
-    /// The build of each replica, or why it is not known.
+    /// Each replica's build, or the error from querying it.
     pub builds: Vec<ReplicaBuild>,
-    /// Whether an operator keeps the group at its level.
+    /// Whether an operator has pinned the group at its current feature level.
     pub hold: LevelHold,
 }
 
 impl NextLevel {
-    /// Each replica that does not know the next level, or that does not say so.
+    /// Returns one message for each replica that does not support the next feature level or does
+    /// not respond.
     pub fn obstacles(&self) -> Vec<String> {
         let Some(next) = self.next else { return Vec::new() };
         let held_back = self.builds.iter().filter_map(|replica| match &replica.build {
             Ok(build) if build.highest_level >= next => None,
             Ok(build) => Some(format!(
-                "replica {} runs {build}, which knows no level above {}; upgrade it",
+                "replica {} runs {build}, which supports no level above {}; upgrade it",
                 replica.name, build.highest_level
             )),
             Err(_) => Some(format!(
@@ -41,34 +42,43 @@ impl NextLevel {
         held_back.collect()
     }
 
-    /// When the next level is raised without an operator, if nothing is in its way: milliseconds since the Unix epoch.
+    /// Returns when the feature level is raised automatically unless something blocks it, in
+    /// milliseconds since the Unix epoch.
     pub fn due_ms(&self) -> u64 {
         let since =
             self.builds.iter().filter_map(|replica| Some(replica.build.as_ref().ok()?.since_ms));
         let trial = u64::try_from(TRIAL.as_millis()).unwrap_or(u64::MAX);
-        // A store that no other build has opened has nothing to go back to.
+        // A data directory that no other build has opened has no version to roll back to, so no
+        // trial period applies.
         since.max().filter(|since| *since > 0).map_or(0, |since| since.saturating_add(trial))
     }
 
-    /// Why the group is below `needed`, and what to do.
+    /// Returns a message that explains why the group is below feature level `needed` and how to
+    /// raise it.
     fn refusal(&self, needed: u32) -> String {
         let obstacles = self.obstacles();
         let why = if !obstacles.is_empty() {
             obstacles.join("; ")
         } else if self.hold.held {
             format!(
-                "an operator holds it there ({}); `navarch replica level --release` ends that",
+                "an operator has put the level on hold ({}); run `navarch replica level \
+                 --release` to remove the hold",
                 self.hold.reason
             )
         } else {
-            "every replica knows the next one; `navarch replica level --raise` raises it".to_owned()
+            "every replica supports the next level; run `navarch replica level --raise` to raise \
+             it"
+            .to_owned()
         };
-        format!("this needs level {needed} of the group, which is at level {}: {why}", self.level)
+        format!(
+            "this operation requires feature level {needed}, but the group is at level {}: {why}",
+            self.level
+        )
     }
 }
 
 impl FleetStore {
-    /// Asks every replica what it knows.
+    /// Queries every replica for the highest feature level it supports.
     pub async fn next_level(&self) -> NextLevel {
         let level = self.view().fleet.level();
         let next = (level < HIGHEST_LEVEL).then_some(level + 1);
@@ -76,12 +86,14 @@ impl FleetStore {
         NextLevel { level, next, builds, hold: self.consensus().level_hold() }
     }
 
-    /// That all replicas can apply `kind`: what one of them does not know would stop it, or make it differ.
+    /// Checks that every replica can apply `kind`. An unsupported proposal would stop a replica or
+    /// make its state diverge.
     pub(super) async fn check_level(&self, kind: &Kind) -> Result<(), ProposeError> {
         self.require_level(required_level(kind)).await
     }
 
-    /// That the group is at level `needed` at least, or why it is not.
+    /// Checks that the group is at feature level `needed` or higher. The error explains what blocks
+    /// the level.
     pub async fn require_level(&self, needed: u32) -> Result<(), ProposeError> {
         if needed <= self.view().fleet.level() {
             return Ok(());

@@ -1,21 +1,22 @@
-//! Typed client of the replicated state: propose changes, read views.
+//! A typed client for the replicated state: proposes changes and reads views.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `mod` | [`FleetStore`]: propose, read, view |
-//! | `consensus` | [`Consensus`]: what is needed of `cluster`, which a replica gives |
-//! | `author` | [`Author`]: who proposes, and under which fence and request |
-//! | `deprecated` | names of earlier releases |
-//! | `error` | [`ProposeError`], [`ReadError`]: applied, rejected and unknown are three things |
-//! | `level` | [`NextLevel`]: what the group's next level waits for |
-//! | `local` | [`LocalGroup`]: agreement within one process, without Raft |
-//! | `machine` | the fleet state behind `cluster`'s state machine trait, published after each batch |
-//! | `saved` | fleet states from snapshots that people keep, and back |
-//! | `paced_views` | [`PacedViews`]: the views for those who look for something rare |
-//! | `session_clock` | LogTime within a session |
+//! | `mod` | [`FleetStore`]: proposals and reads |
+//! | `consensus` | [`Consensus`]: the operations that the store needs from a `cluster` replica |
+//! | `author` | [`Author`]: a proposal's actor, fencing session and request ID |
+//! | `deprecated` | aliases for names from earlier releases |
+//! | `error` | [`ProposeError`] and [`ReadError`] |
+//! | `level` | [`NextLevel`]: the preconditions for raising the group's feature level |
+//! | `local` | [`LocalGroup`]: in-process consensus without Raft |
+//! | `machine` | implements `cluster`'s state machine trait and publishes a view after each batch |
+//! | `snapshot_file` | reads and converts snapshot files for restores |
+//! | `throttled_views` | [`ThrottledViews`]: a rate-limited stream of views |
+//! | `session_clock` | the log time within a leader session |
 //! | `leadership_state` | [`LeadershipState`]: whether this replica may act as leader |
 //!
-//! `cluster` knows bytes, `fleet` knows rules; this module is the only one that knows both.
+//! `cluster` replicates opaque bytes and `fleet` defines the state transitions. Only this module
+//! depends on both.
 
 mod author;
 #[doc(hidden)]
@@ -29,12 +30,12 @@ mod level;
 pub mod liveness;
 mod local;
 mod machine;
-mod paced_views;
-mod saved;
 mod session_clock;
+mod snapshot_file;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 pub mod testing;
+mod throttled_views;
 
 use std::{sync::Arc, time::Duration};
 
@@ -47,8 +48,8 @@ use tokio::sync::watch;
 
 #[doc(hidden)]
 pub use self::author::Caller;
-#[allow(deprecated, reason = "programs that use the old names go on working")]
-pub use self::deprecated::{Agreement, Ledger, Standing};
+#[allow(deprecated, reason = "released names")]
+pub use self::deprecated::{Adopting, Agreement, Ledger, PacedViews, SavedError, Standing};
 pub use self::{
     author::Author,
     consensus::Consensus,
@@ -57,25 +58,25 @@ pub use self::{
     level::NextLevel,
     local::{LocalFault, LocalGroup},
     machine::{FleetMachine, View},
-    paced_views::PacedViews,
-    saved::{Adopting, SavedError, read_saved},
     session_clock::SessionClock,
+    snapshot_file::{RestoredFleet, SnapshotFileError, read_saved},
+    throttled_views::ThrottledViews,
 };
 
-/// A proposal is refused once its caller has certainly stopped waiting, and never waits longer than this
-/// for its turn, so that an old retry cannot take effect behind the request table's back.
+/// Upper bound on how long a proposal stays valid. A proposal expires at its caller's deadline or
+/// after this long, so that a delayed retry cannot be applied after its idempotency record is gone.
 const MAX_NOT_AFTER: Duration = Duration::from_secs(30);
 
-/// An accepted proposal.
+/// A proposal that was committed and accepted by the state machine.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// Index of its log entry.
+    /// The index of the proposal's log entry.
     pub index: u64,
-    /// What the verb tells its proposer.
+    /// The state machine's response to the proposal.
     pub accepted: Accepted,
 }
 
-/// Proposes to the log and reads the state that it makes. Cheap to clone.
+/// Proposes changes to the replicated log and reads the resulting fleet state. Cheap to clone.
 #[derive(Clone)]
 pub struct FleetStore {
     consensus: Arc<dyn Consensus>,
@@ -86,7 +87,7 @@ pub struct FleetStore {
 }
 
 impl FleetStore {
-    /// Joins a replica and the views that its state machine publishes.
+    /// Creates a store from a replica and the views that its state machine publishes.
     pub fn new(consensus: Arc<dyn Consensus>, views: watch::Receiver<View>, clock: Clock) -> Self {
         let (leadership_state, _) = watch::channel(LeadershipState::Following);
         let session_clock = Arc::new(SessionClock::new(clock.clone()));
@@ -99,8 +100,8 @@ impl FleetStore {
         }
     }
 
-    /// Puts `kind` into the log and waits for its outcome. Only the leader can; see [`ProposeError`] for
-    /// what may be concluded from a failure.
+    /// Appends `kind` to the log and waits for the outcome. Succeeds only on the leader. See
+    /// [`ProposeError`] for which failures are safe to retry.
     pub async fn propose(
         &self,
         kind: proposal::Kind,
@@ -110,7 +111,7 @@ impl FleetStore {
         self.propose_for(Caller::default(), kind, author, deadline).await
     }
 
-    /// The same for a caller from outside.
+    /// Proposes on behalf of an API caller, recording the caller's token and address in the entry.
     #[doc(hidden)]
     pub async fn propose_for(
         &self,
@@ -126,7 +127,8 @@ impl FleetStore {
             let reason = "the caller's deadline has passed".to_owned();
             return Err(ProposeError::NotProposed { reason });
         }
-        // An earlier release would drop what it does not know of the caller.
+        // Caller details are omitted at feature level 0, because older releases would drop the
+        // unknown fields.
         let caller = Some(caller).filter(|_| self.view().fleet.level() > 0).unwrap_or_default();
         let envelope = Envelope {
             format: navarch_fleet::ENVELOPE_FORMAT,
@@ -134,7 +136,7 @@ impl FleetStore {
             actor: author.actor.clone(),
             session: author.session,
             request: author.request.clone(),
-            not_after_ms: brings_ms(&kind, now_ms).saturating_add(millis(wait)),
+            not_after_ms: entry_log_time_ms(&kind, now_ms).saturating_add(millis(wait)),
             proposal: Some(Proposal { kind: Some(kind) }),
             token_id: caller.token_id.to_owned(),
             origin: caller.origin.map(|address| address.to_string()).unwrap_or_default(),
@@ -154,49 +156,49 @@ impl FleetStore {
         }
     }
 
-    /// The newest state that this replica has applied; it may lag behind the leader.
+    /// Returns the latest state applied on this replica, which may lag behind the leader.
     pub fn view(&self) -> View {
         self.views.borrow().clone()
     }
 
-    /// A state that holds everything acknowledged anywhere before this call.
+    /// Returns a state that includes every write acknowledged before this call.
     pub async fn linearizable_view(&self, deadline: Instant) -> Result<View, ReadError> {
         self.consensus.read_index(deadline).await?;
         Ok(self.view())
     }
 
-    /// Told of every published view.
+    /// Returns a receiver that is notified of every published view.
     pub fn views(&self) -> watch::Receiver<View> {
         self.views.clone()
     }
 
-    /// The views, with at least `rest` between two of them.
-    pub fn paced_views(&self, rest: Duration) -> PacedViews {
-        PacedViews::new(self.views.clone(), self.clock.clone(), rest)
+    /// Returns a stream of views that are at least `interval` apart.
+    pub fn paced_views(&self, interval: Duration) -> ThrottledViews {
+        ThrottledViews::new(self.views.clone(), self.clock.clone(), interval)
     }
 
-    /// Whether this replica may act as leader.
+    /// Returns whether this replica may act as leader.
     pub fn leadership_state(&self) -> LeadershipState {
         *self.leadership_state.borrow()
     }
 
-    /// Told of every change of [`FleetStore::leadership_state`].
+    /// Returns a receiver that is notified of every change of [`FleetStore::leadership_state`].
     pub fn leadership_states(&self) -> watch::Receiver<LeadershipState> {
         self.leadership_state.subscribe()
     }
 
-    /// Records that the leader module opened, or gave up, its session.
+    /// Records that this replica is opening, has opened or has closed a leader session.
     pub fn set_leadership_state(&self, leadership_state: LeadershipState) {
         self.leadership_state.send_replace(leadership_state);
     }
 
-    /// The clock that stamps this replica's proposals while it leads.
+    /// Returns the clock that timestamps proposals while this replica is the leader.
     pub fn session_clock(&self) -> &SessionClock {
         &self.session_clock
     }
 
-    /// LogTime now, in milliseconds since the Unix epoch: of the session while this replica leads, else the
-    /// newest that it has applied.
+    /// Returns the current log time, in milliseconds since the Unix epoch. The leader reads its
+    /// session clock; other replicas return the time of the last applied entry.
     pub fn log_time_ms(&self) -> u64 {
         let applied = self.views.borrow().fleet.log_time_ms();
         match self.leadership_state() {
@@ -205,27 +207,28 @@ impl FleetStore {
         }
     }
 
-    /// The agreement underneath: who leads, and whether a quorum still answers.
+    /// Returns the underlying consensus layer, which reports leadership and quorum status.
     pub fn consensus(&self) -> &dyn Consensus {
         &*self.consensus
     }
 
-    /// The clock that everything here waits on.
+    /// Returns the clock used for deadlines and timers.
     pub fn clock(&self) -> &Clock {
         &self.clock
     }
 }
 
 impl View {
-    /// The state, by reference.
+    /// Returns a reference to the fleet state.
     pub fn state(&self) -> &FleetState {
         &self.fleet
     }
 }
 
-/// The LogTime that an entry brings. The opening of a session moves it to a majority's clocks, so that its
-/// deadline must count from there: after a quiet minute it would have passed by the entry's own doing.
-fn brings_ms(kind: &proposal::Kind, now_ms: u64) -> u64 {
+/// Returns the log time from which an entry's deadline is measured. Opening a session advances log
+/// time to the majority wall clock, so after an idle period a deadline based on the old log time
+/// would already have passed.
+fn entry_log_time_ms(kind: &proposal::Kind, now_ms: u64) -> u64 {
     match kind {
         proposal::Kind::OpenSession(open) => open.wall_clock_ms.max(now_ms),
         _ => now_ms,

@@ -1,5 +1,6 @@
-//! Who was heard from when. Heartbeats cost no log entry: they stop here, in the leader's memory, and a
-//! compact digest of them enters the log every few seconds, so that a successor starts with history.
+//! Tracks each node's last heartbeat. Heartbeats are kept in the leader's memory and not written to
+//! the log individually. A compact digest is logged every few seconds, so that the next leader
+//! starts with recent history.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,18 +14,20 @@ use navarch_proto::{
     fleet::Settings,
 };
 
-/// Nodes in one digest entry at most: about 200 KiB.
+/// Maximum number of nodes per digest entry, which amounts to about 200 KiB.
 const DIGEST_CHUNK: usize = 20_000;
-/// Node ids remembered that beat and are not registered, at most.
+/// Maximum number of unregistered or duplicate node IDs to track.
 const MAX_UNKNOWN: usize = 10_000;
-/// How long an id that two machines want is told of after the last attempt: agents try again every minute.
-const DUPLICATES_FOR_MS: u64 = 600_000;
-/// How long a beat is kept of a node that the fleet does not have: the fleet that is looked at may be a little old.
-const STRANGERS_FOR_MS: u64 = 60_000;
+/// How long a duplicate node ID is reported after the last registration attempt. Agents retry every
+/// minute.
+const DUPLICATE_TTL_MS: u64 = 600_000;
+/// How long to keep the heartbeat of a node that is missing from the fleet state, which may be
+/// slightly stale.
+const REMOVED_NODE_GRACE_MS: u64 = 60_000;
 /// The node reported no GPU, or a GPU whose utilization is unknown.
 pub const UTILIZATION_UNKNOWN: u8 = u8::MAX;
 
-/// The leader's memory of heartbeats.
+/// The leader's in-memory record of heartbeats.
 #[derive(Debug, Default)]
 pub struct Liveness {
     inner: Mutex<Memory>,
@@ -33,30 +36,31 @@ pub struct Liveness {
 #[derive(Debug, Default)]
 struct Memory {
     session_opened_ms: u64,
-    /// By node number. A persistent map: controllers walk a copy, so that no heartbeat waits for them.
-    beats: OrdMap<u32, Beat>,
-    /// The heartbeats that no digest has yet.
+    /// The last heartbeat by node number. The map is persistent so that controllers can iterate
+    /// over a cheap copy without blocking heartbeats.
+    heartbeats: OrdMap<u32, LastHeartbeat>,
+    /// Heartbeats not yet included in a digest.
     fresh: BTreeMap<u32, DigestLine>,
-    /// Who beats without being registered; kept only while a restored fleet asks.
+    /// IDs of unregistered nodes that sent heartbeats. Tracked only for a restored fleet.
     unknown: BTreeSet<String>,
-    /// Ids under which a second machine wanted to register, and when it last did.
+    /// Node IDs that a second machine tried to register under, with the time of the last attempt.
     duplicates: BTreeMap<String, u64>,
 }
 
-/// What is remembered of one node.
+/// The last heartbeat received from a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Beat {
-    /// LogTime of the last heartbeat, milliseconds; 0: none in this session.
+pub struct LastHeartbeat {
+    /// Log time of the heartbeat in milliseconds, or 0 if none arrived in this session.
     pub seen_ms: u64,
-    /// The interval that the node was last told, milliseconds; 0: none.
+    /// The heartbeat interval last assigned to the node in milliseconds, or 0 if none was assigned.
     pub told_interval_ms: u32,
-    /// Mean GPU utilisation, percent, or [`UTILIZATION_UNKNOWN`].
+    /// Mean GPU utilization in percent, or [`UTILIZATION_UNKNOWN`].
     pub utilization: u8,
-    /// Its agent could call no other replica.
+    /// Whether the node's agent knows only one replica's address.
     knows_one_replica: bool,
 }
 
-impl Beat {
+impl LastHeartbeat {
     fn new(seen_ms: u64, metrics: Option<&NodeMetrics>, told_interval_ms: u32) -> Self {
         Self {
             seen_ms,
@@ -68,19 +72,20 @@ impl Beat {
     }
 }
 
-/// One node's line in a digest.
+/// One node's entry in a heartbeat digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DigestLine {
-    /// Node number.
+    /// The node's number.
     pub number: u32,
-    /// LogTime of the last heartbeat, milliseconds.
+    /// Log time of the last heartbeat, in milliseconds.
     pub seen_ms: u64,
-    /// Mean GPU utilisation, percent, or [`UTILIZATION_UNKNOWN`].
+    /// Mean GPU utilization in percent, or [`UTILIZATION_UNKNOWN`].
     pub utilization: u8,
 }
 
 impl Liveness {
-    /// Forgets an earlier session's beats; from now on nobody is silent since before `opened_ms`.
+    /// Discards the heartbeats of the previous session. Heartbeat timeouts are measured from
+    /// `opened_ms` at the earliest.
     pub fn open_session(&self, opened_ms: u64) {
         let old = {
             let mut memory = self.lock();
@@ -88,177 +93,195 @@ impl Liveness {
             memory.fresh.clear();
             memory.unknown.clear();
             memory.duplicates.clear();
-            std::mem::take(&mut memory.beats)
+            std::mem::take(&mut memory.heartbeats)
         };
         drop(old);
     }
 
-    /// Records a heartbeat, and the interval that the node is told to use next.
-    pub fn beat(
+    /// Records a heartbeat and the interval assigned to the node in the response.
+    pub fn record_heartbeat(
         &self,
         number: NodeNumber,
         now_ms: u64,
         metrics: Option<&NodeMetrics>,
         hint_ms: u32,
     ) {
-        self.note(number, Beat::new(now_ms, metrics, hint_ms));
+        self.note(number, LastHeartbeat::new(now_ms, metrics, hint_ms));
     }
 
-    /// Records a heartbeat as [`beat`](Self::beat) does, and whether its sender could call no other replica.
+    /// Records a heartbeat like [`record_heartbeat`](Self::record_heartbeat), and also whether the
+    /// agent knows only one replica.
     #[doc(hidden)]
-    pub fn beat_from(
+    pub fn record_heartbeat_from(
         &self,
         (number, knows_one_replica): (NodeNumber, bool),
         now_ms: u64,
         metrics: Option<&NodeMetrics>,
         hint_ms: u32,
     ) {
-        let beat = Beat { knows_one_replica, ..Beat::new(now_ms, metrics, hint_ms) };
-        self.note(number, beat);
+        let heartbeat =
+            LastHeartbeat { knows_one_replica, ..LastHeartbeat::new(now_ms, metrics, hint_ms) };
+        self.note(number, heartbeat);
     }
 
-    fn note(&self, number: NodeNumber, beat: Beat) {
-        let line =
-            DigestLine { number: number.0, seen_ms: beat.seen_ms, utilization: beat.utilization };
+    fn note(&self, number: NodeNumber, heartbeat: LastHeartbeat) {
+        let line = DigestLine {
+            number: number.0,
+            seen_ms: heartbeat.seen_ms,
+            utilization: heartbeat.utilization,
+        };
         let mut memory = self.lock();
-        memory.beats.insert(number.0, beat);
+        memory.heartbeats.insert(number.0, heartbeat);
         memory.fresh.insert(number.0, line);
     }
 
-    /// Drops the beats of nodes whose records are gone, once there are more beats than nodes: heartbeats wait meanwhile.
+    /// Drops the heartbeats of nodes that are no longer in the fleet. Runs only when there are more
+    /// heartbeats than nodes, because removal blocks incoming heartbeats.
     #[doc(hidden)]
     pub fn forget_gone(&self, fleet: &FleetState, now_ms: u64) {
-        let beats = self.by_number();
-        if beats.len() <= fleet.node_count() {
+        let heartbeats = self.by_number();
+        if heartbeats.len() <= fleet.node_count() {
             return;
         }
-        let old = beats
-            .iter()
-            .filter(|(_, beat)| beat.seen_ms.saturating_add(STRANGERS_FOR_MS) <= now_ms);
+        let old = heartbeats.iter().filter(|(_, heartbeat)| {
+            heartbeat.seen_ms.saturating_add(REMOVED_NODE_GRACE_MS) <= now_ms
+        });
         for (number, _) in
             old.filter(|(number, _)| fleet.node_by_number(NodeNumber(**number)).is_none())
         {
-            self.lock().beats.remove(number);
+            self.lock().heartbeats.remove(number);
         }
     }
 
-    /// The nodes whose agents could call no other replica than the one that they called last.
+    /// Returns the nodes whose agents know only one replica and therefore cannot fail over.
     #[doc(hidden)]
     pub fn single_replica_nodes<'a>(&self, fleet: &'a FleetState) -> Vec<&'a Arc<Node>> {
-        let beats = self.by_number();
+        let heartbeats = self.by_number();
         let is_single = |node: &&Arc<Node>| {
-            beats.get(&node.number.0).is_some_and(|beat| beat.knows_one_replica)
+            heartbeats.get(&node.number.0).is_some_and(|heartbeat| heartbeat.knows_one_replica)
         };
         fleet.nodes().filter(is_single).filter(|node| !node.is_gone()).collect()
     }
 
-    /// Notes a heartbeat of a node that is not registered, in an answer to which its agent is told so.
-    pub fn beat_unknown(&self, node_id: &str) {
+    /// Records a heartbeat from an unregistered node.
+    pub fn record_unregistered(&self, node_id: &str) {
         let mut memory = self.lock();
         if memory.unknown.len() < MAX_UNKNOWN && !memory.unknown.contains(node_id) {
             memory.unknown.insert(node_id.to_owned());
         }
     }
 
-    /// Notes that another machine wanted to register under the id of a node that is heard from.
+    /// Records that a second machine tried to register under the ID of a live node.
     #[doc(hidden)]
     pub fn note_duplicate(&self, node_id: &str, now_ms: u64) {
         let mut memory = self.lock();
-        memory.duplicates.retain(|_, at_ms| at_ms.saturating_add(DUPLICATES_FOR_MS) > now_ms);
+        memory.duplicates.retain(|_, at_ms| at_ms.saturating_add(DUPLICATE_TTL_MS) > now_ms);
         if memory.duplicates.len() < MAX_UNKNOWN {
             memory.duplicates.insert(node_id.to_owned(), now_ms);
         }
     }
 
-    /// Ids of which that was so lately.
+    /// Returns the node IDs with a recent duplicate registration attempt.
     #[doc(hidden)]
     pub fn duplicates(&self, now_ms: u64) -> Vec<String> {
         let memory = self.lock();
-        let lately = |at_ms: &u64| at_ms.saturating_add(DUPLICATES_FOR_MS) > now_ms;
+        let lately = |at_ms: &u64| at_ms.saturating_add(DUPLICATE_TTL_MS) > now_ms;
         let known = memory.duplicates.iter().filter(|(_, at_ms)| lately(at_ms));
         known.map(|(id, _)| id.clone()).collect()
     }
 
-    /// Those of them that have not registered since: old agents never do.
+    /// Returns the IDs of nodes that sent heartbeats but are still unregistered. Old agents never
+    /// register again by themselves.
     pub fn unknown_agents(&self, fleet: &FleetState) -> Vec<String> {
         let memory = self.lock();
         memory.unknown.iter().filter(|id| fleet.node(id).is_none()).cloned().collect()
     }
 
-    /// What this session knows of a node.
-    pub fn of(&self, number: NodeNumber) -> Beat {
-        self.lock().beats.get(&number.0).copied().unwrap_or_default()
+    /// Returns the node's last heartbeat in this session.
+    pub fn of(&self, number: NodeNumber) -> LastHeartbeat {
+        self.lock().heartbeats.get(&number.0).copied().unwrap_or_default()
     }
 
-    /// Whether a node sent a heartbeat in this session, and is not silent for too long since.
+    /// Returns whether the node sent a heartbeat in this session and has not timed out since.
     #[doc(hidden)]
-    pub fn is_heard(&self, settings: &Settings, number: NodeNumber, now_ms: u64) -> bool {
-        let beat = self.of(number);
-        let silent_after_ms = timeout_ms(settings, beat.told_interval_ms);
-        beat.seen_ms != 0 && beat.seen_ms.saturating_add(silent_after_ms) > now_ms
+    pub fn is_live(&self, settings: &Settings, number: NodeNumber, now_ms: u64) -> bool {
+        let heartbeat = self.of(number);
+        let silent_after_ms = timeout_ms(settings, heartbeat.told_interval_ms);
+        heartbeat.seen_ms != 0 && heartbeat.seen_ms.saturating_add(silent_after_ms) > now_ms
     }
 
-    /// What this session knows of all nodes, by node number.
+    /// Returns the last heartbeat of every node in this session, keyed by node number.
     #[doc(hidden)]
-    pub fn by_number(&self) -> OrdMap<u32, Beat> {
-        self.lock().beats.clone()
+    pub fn by_number(&self) -> OrdMap<u32, LastHeartbeat> {
+        self.lock().heartbeats.clone()
     }
 
-    /// The same, with an empty place for each number that no node has any more.
-    #[deprecated(note = "it grows with every node that ever was: ask for one node with `of`")]
-    pub fn beats(&self) -> Vec<Beat> {
-        let beats = self.by_number();
-        let numbers = beats.keys().next_back().map_or(0..0, |last| 0..last.saturating_add(1));
-        numbers.map(|number| beats.get(&number).copied().unwrap_or_default()).collect()
+    /// Returns the last heartbeats indexed by node number, with a default entry for each unused
+    /// number.
+    #[deprecated(
+        note = "the result grows with every node ever registered; use `of` to query one node"
+    )]
+    pub fn beats(&self) -> Vec<LastHeartbeat> {
+        let heartbeats = self.by_number();
+        let numbers = heartbeats.keys().next_back().map_or(0..0, |last| 0..last.saturating_add(1));
+        numbers.map(|number| heartbeats.get(&number).copied().unwrap_or_default()).collect()
     }
 
-    /// How many nodes beat within one and a half of the intervals that they were told, or of the usual one.
-    pub fn heard_lately(&self, now_ms: u64, usual_interval_ms: u32) -> usize {
-        let is_heard = |beat: &&Beat| {
-            let interval_ms = match beat.told_interval_ms {
+    /// Counts the nodes whose last heartbeat is within 1.5 times their assigned interval.
+    /// `usual_interval_ms` applies to nodes without an assigned interval.
+    pub fn count_recently_seen(&self, now_ms: u64, usual_interval_ms: u32) -> usize {
+        let is_recent = |heartbeat: &&LastHeartbeat| {
+            let interval_ms = match heartbeat.told_interval_ms {
                 0 => usual_interval_ms,
-                told_ms => told_ms,
+                assigned_ms => assigned_ms,
             };
             let silence_ms = u64::from(interval_ms).saturating_mul(3) / 2;
-            beat.seen_ms != 0 && now_ms.saturating_sub(beat.seen_ms) < silence_ms
+            heartbeat.seen_ms != 0 && now_ms.saturating_sub(heartbeat.seen_ms) < silence_ms
         };
-        self.by_number().values().filter(is_heard).count()
+        self.by_number().values().filter(is_recent).count()
     }
 
-    /// A node's last heartbeat, as far as log and memory know.
+    /// Returns a node's last heartbeat, from the log or from memory, whichever is newer.
     pub fn last_seen(&self, fleet: &FleetState, number: NodeNumber) -> Option<LastSeen> {
-        let beat = self.of(number);
-        let heard = (beat.seen_ms != 0).then(|| LastSeen {
-            at: LogTime::from_ms(beat.seen_ms),
-            utilization: (beat.utilization != UTILIZATION_UNKNOWN).then_some(beat.utilization),
+        let heartbeat = self.of(number);
+        let in_memory = (heartbeat.seen_ms != 0).then(|| LastSeen {
+            at: LogTime::from_ms(heartbeat.seen_ms),
+            utilization: (heartbeat.utilization != UTILIZATION_UNKNOWN)
+                .then_some(heartbeat.utilization),
         });
         let logged = fleet.last_seen(number);
-        // Of two equals the last wins. Below level 2 the log may pair that time with an older utilization.
-        logged.into_iter().chain(heard).max_by_key(|seen| seen.at)
+        // On equal timestamps the in-memory value wins, because below feature level 2 the log may
+        // pair that time with an older utilization.
+        logged.into_iter().chain(in_memory).max_by_key(|seen| seen.at)
     }
 
-    /// LogTime of that heartbeat in milliseconds; 0: never.
+    /// Returns the log time of a node's last heartbeat in milliseconds, or 0 if there was none.
     pub fn last_seen_ms(&self, fleet: &FleetState, number: NodeNumber) -> u64 {
         self.last_seen(fleet, number).map_or(0, |seen| seen.at.as_ms())
     }
 
-    /// LogTime at which the session opened, in milliseconds.
+    /// Returns the log time at which the session opened, in milliseconds.
     pub fn session_opened_ms(&self) -> u64 {
         self.lock().session_opened_ms
     }
 
-    /// Takes the beats since the last call, in chunks that are ascending by number.
+    /// Takes the heartbeats received since the last call, sorted by node number and split into
+    /// chunks.
     pub fn take_digest(&self) -> Vec<Vec<DigestLine>> {
         let fresh = std::mem::take(&mut self.lock().fresh);
         let lines: Vec<_> = fresh.into_values().collect();
         lines.chunks(DIGEST_CHUNK).map(<[DigestLine]>::to_vec).collect()
     }
 
-    /// Has the next digest hold these beats again, unless newer ones have come.
+    /// Requeues heartbeats for the next digest, except those superseded by newer heartbeats.
     pub fn put_back(&self, lines: &[DigestLine]) {
         let mut memory = self.lock();
         for line in lines {
-            if memory.beats.get(&line.number).is_some_and(|beat| beat.seen_ms == line.seen_ms) {
+            if memory
+                .heartbeats
+                .get(&line.number)
+                .is_some_and(|heartbeat| heartbeat.seen_ms == line.seen_ms)
+            {
                 memory.fresh.insert(line.number, *line);
             }
         }
@@ -269,18 +292,18 @@ impl Liveness {
     }
 }
 
-/// The heartbeat interval for a fleet of `nodes`: the configured one, stretched until the whole fleet's rate
-/// stays under the configured bound.
+/// Returns the heartbeat interval for a fleet of `nodes`: the configured interval, increased as
+/// needed to keep the total heartbeat rate within its limit.
 pub fn interval_hint_ms(settings: &Settings, nodes: usize) -> u32 {
     let rate = u64::from(settings.max_heartbeats_per_second.max(1));
     let stretched = (nodes as u64).saturating_mul(1_000).div_ceil(rate);
     u32::try_from(settings.heartbeat_interval_ms.max(stretched)).unwrap_or(u32::MAX)
 }
 
-/// How long a node may be silent: the larger of the configured time-out and three times the interval that
-/// it was last told.
-pub fn timeout_ms(settings: &Settings, told_interval_ms: u32) -> u64 {
-    settings.heartbeat_timeout_ms.max(u64::from(told_interval_ms).saturating_mul(3))
+/// Returns a node's heartbeat timeout: the configured timeout or three times the node's assigned
+/// interval, whichever is larger.
+pub fn timeout_ms(settings: &Settings, assigned_interval_ms: u32) -> u64 {
+    settings.heartbeat_timeout_ms.max(u64::from(assigned_interval_ms).saturating_mul(3))
 }
 
 /// One unknown GPU makes the node's utilization unknown, because that GPU may be the busy one.
@@ -301,102 +324,36 @@ fn to_percent(mean: f64) -> u8 {
     mean.clamp(0.0, 100.0) as u8
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// The old name of [`LastHeartbeat`].
+#[deprecated(since = "0.3.0", note = "renamed to `LastHeartbeat`")]
+pub type Beat = LastHeartbeat;
 
-    fn settings() -> Settings {
-        Settings {
-            heartbeat_interval_ms: 10_000,
-            heartbeat_timeout_ms: 30_000,
-            max_heartbeats_per_second: 20_000,
-            ..Settings::default()
-        }
+impl Liveness {
+    /// The old name of [`Liveness::record_heartbeat`].
+    #[deprecated(since = "0.3.0", note = "renamed to `record_heartbeat`")]
+    pub fn beat(
+        &self,
+        number: NodeNumber,
+        now_ms: u64,
+        metrics: Option<&NodeMetrics>,
+        hint_ms: u32,
+    ) {
+        self.record_heartbeat(number, now_ms, metrics, hint_ms);
     }
 
-    /// Without it a growing fleet would drown the leader in heartbeats.
-    #[test]
-    fn the_hint_bounds_the_rate() {
-        for (nodes, hint) in [(0, 10_000), (130_000, 10_000), (200_000, 10_000), (400_000, 20_000)]
-        {
-            assert_eq!(interval_hint_ms(&settings(), nodes), hint, "{nodes} nodes");
-        }
+    /// The old name of [`Liveness::record_unregistered`].
+    #[deprecated(since = "0.3.0", note = "renamed to `record_unregistered`")]
+    pub fn beat_unknown(&self, node_id: &str) {
+        self.record_unregistered(node_id);
     }
 
-    /// Without it a node that was told to beat slowly would be lost for obeying.
-    #[test]
-    fn the_timeout_follows_the_told_interval() {
-        assert_eq!(timeout_ms(&settings(), 0), 30_000);
-        assert_eq!(timeout_ms(&settings(), 20_000), 60_000);
-    }
-
-    /// Without it a digest would repeat old beats, or lose one that came between two digests.
-    #[test]
-    fn a_digest_takes_each_beat_once() {
-        let liveness = Liveness::default();
-        liveness.open_session(1_000);
-        let metrics = NodeMetrics {
-            gpu_metrics: [50.0, 100.0]
-                .map(|percent| GpuMetrics { utilization_percent: percent, ..GpuMetrics::default() })
-                .to_vec(),
-            ..NodeMetrics::default()
-        };
-        liveness.beat(NodeNumber(7), 2_000, Some(&metrics), 10_000);
-        liveness.beat(NodeNumber(2), 2_500, None, 10_000);
-        let expected = vec![
-            DigestLine { number: 2, seen_ms: 2_500, utilization: UTILIZATION_UNKNOWN },
-            DigestLine { number: 7, seen_ms: 2_000, utilization: 75 },
-        ];
-        assert_eq!(liveness.take_digest(), [expected]);
-        assert!(liveness.take_digest().is_empty());
-    }
-
-    /// Without it the beats of a digest that never reached the log would be missing from a successor's history.
-    #[test]
-    fn a_digest_that_failed_is_taken_again() {
-        let liveness = Liveness::default();
-        liveness.beat(NodeNumber(1), 1_000, None, 10_000);
-        liveness.beat(NodeNumber(2), 1_000, None, 10_000);
-        let taken = liveness.take_digest();
-        liveness.beat(NodeNumber(2), 3_000, None, 10_000);
-        liveness.put_back(&taken[0]);
-        let seen: Vec<(u32, u64)> =
-            liveness.take_digest()[0].iter().map(|line| (line.number, line.seen_ms)).collect();
-        assert_eq!(seen, [(1, 1_000), (2, 3_000)]);
-        assert!(liveness.take_digest().is_empty());
-    }
-
-    /// Without it agents that never register again would go unnoticed after a restore.
-    #[test]
-    fn who_beats_without_being_registered_is_remembered_for_a_session() {
-        let liveness = Liveness::default();
-        for id in ["n-2", "n-1", "n-2"] {
-            liveness.beat_unknown(id);
-        }
-        assert_eq!(liveness.unknown_agents(&FleetState::default()), ["n-1", "n-2"]);
-        liveness.open_session(1);
-        assert!(liveness.unknown_agents(&FleetState::default()).is_empty());
-    }
-
-    /// Without it the leader's memory would grow with every node that ever was.
-    #[test]
-    fn beats_of_forgotten_nodes_are_dropped() {
-        let liveness = Liveness::default();
-        liveness.beat(NodeNumber(1), 1_000, None, 10_000);
-        liveness.beat(NodeNumber(900_000), 70_000, None, 10_000);
-        liveness.forget_gone(&FleetState::default(), 70_000);
-        let left: Vec<u32> = liveness.by_number().keys().copied().collect();
-        assert_eq!(left, [900_000], "it may have registered a moment ago");
-    }
-
-    /// Without it a new leader would take beats of its earlier tenure for beats of this one.
-    #[test]
-    fn a_session_starts_afresh_but_remembers_the_log() {
-        let liveness = Liveness::default();
-        liveness.beat(NodeNumber(1), 1_000, None, 10_000);
-        liveness.open_session(5_000);
-        assert_eq!(liveness.of(NodeNumber(1)), Beat::default());
-        assert_eq!(liveness.session_opened_ms(), 5_000);
-        assert_eq!(liveness.last_seen(&FleetState::default(), NodeNumber(1)), None);
+    /// The old name of [`Liveness::count_recently_seen`].
+    #[deprecated(since = "0.3.0", note = "renamed to `count_recently_seen`")]
+    pub fn heard_lately(&self, now_ms: u64, usual_interval_ms: u32) -> usize {
+        self.count_recently_seen(now_ms, usual_interval_ms)
     }
 }
+
+#[cfg(test)]
+#[path = "liveness_test.rs"]
+mod tests;

@@ -14,27 +14,27 @@ use tokio::sync::watch;
 
 use super::Consensus;
 
-/// Agreement without Raft and without a disk: replicas of one process that share one state machine, for
-/// tests, simulations and programs that embed the control plane.
+/// An in-memory consensus group without Raft, for tests, simulations and applications that embed
+/// the control plane. All replicas live in one process and share one state machine.
 ///
-/// Proposals are applied at once and in the order of the calls, so that whatever stands above is
-/// deterministic. Nobody leads until [`LocalGroup::elect`] says so.
+/// Proposals are applied immediately and in call order, so callers behave deterministically. There
+/// is no leader until [`LocalGroup::elect`] is called.
 #[derive(Clone)]
 pub struct LocalGroup {
     core: Arc<Mutex<Core>>,
     clock: Clock,
 }
 
-/// What becomes of a proposal that the leader of a [`LocalGroup`] is given.
+/// A fault to inject into a proposal to the leader of a [`LocalGroup`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocalFault {
-    /// It never enters the log, and its proposer is told so.
+    /// The proposal never enters the log, and the caller receives a definite error.
     Refuse,
-    /// It never takes effect, and its proposer cannot know.
+    /// The proposal is never applied, and the caller sees an unknown outcome.
     Lose,
-    /// It takes effect at once, and its proposer cannot know.
+    /// The proposal is applied immediately, but the caller sees an unknown outcome.
     DropAnswer,
-    /// Its proposer hears nothing until the deadline; it takes effect right before the next proposal.
+    /// The caller times out, and the proposal is applied just before the next proposal.
     Delay,
 }
 
@@ -43,14 +43,14 @@ struct Core {
     last_index: u64,
     term: u64,
     leader: Option<ReplicaId>,
-    /// A quorum has answered the leader.
+    /// Whether a quorum has confirmed the leader.
     confirmed: bool,
-    /// By replica id, from 1.
+    /// The replicas, ordered by ID starting at 1.
     members: Vec<Member>,
-    /// What becomes of the next proposals.
+    /// Faults to inject into the next proposals, one per proposal.
     faults: VecDeque<LocalFault>,
     delayed: Vec<Bytes>,
-    /// The state machine met an entry that it does not understand: nothing more is agreed on.
+    /// Set when the state machine fails to apply an entry. All later proposals fail.
     failed: bool,
 }
 
@@ -60,7 +60,8 @@ struct Member {
 }
 
 impl LocalGroup {
-    /// A group of `replicas` with ids from 1, around `machine`, which must be empty.
+    /// Creates a group of `replicas` members, with IDs starting at 1, that share `machine`. The
+    /// state machine must be empty.
     pub fn new(machine: Box<dyn StateMachine>, replicas: u64, clock: Clock) -> Self {
         let member = |_| Member { leadership: watch::Sender::default(), cut_off: false };
         let core = Core {
@@ -77,26 +78,28 @@ impl LocalGroup {
         Self { core: Arc::new(Mutex::new(core)), clock }
     }
 
-    /// The replica `id`; one that the group does not have never leads.
+    /// Returns a handle to replica `id`. A replica that is not in the group never becomes leader.
     pub fn replica(&self, id: ReplicaId) -> Arc<dyn Consensus> {
         Arc::new(LocalReplica { id, group: self.clone() })
     }
 
-    /// Makes `leader` lead in a new term, or nobody. Replicas that are cut off do not hear of it.
+    /// Starts a new term with the given leader, or with no leader. Partitioned replicas are not
+    /// notified.
     pub fn elect(&self, leader: Option<ReplicaId>) {
         self.set_leader(leader, true);
     }
 
-    /// The same, and no quorum answers the new leader until it is [confirmed](Self::confirm).
+    /// Starts a new term whose leader has no quorum acknowledgement until it is
+    /// [confirmed](Self::confirm).
     pub fn elect_unconfirmed(&self, leader: ReplicaId) {
         self.set_leader(Some(leader), false);
     }
 
-    /// Has a quorum answer the leader.
+    /// Marks the leader as acknowledged by a quorum.
     pub fn confirm(&self) {
         let mut core = self.lock();
         core.confirmed = true;
-        core.tell();
+        core.publish_leadership();
     }
 
     fn set_leader(&self, leader: Option<ReplicaId>, confirmed: bool) {
@@ -104,25 +107,26 @@ impl LocalGroup {
         core.term += 1;
         core.leader = leader;
         core.confirmed = confirmed;
-        core.tell();
+        core.publish_leadership();
     }
 
-    /// Who leads.
+    /// Returns the current leader.
     pub fn leader(&self) -> Option<ReplicaId> {
         self.lock().leader
     }
 
-    /// Cuts a replica off: what it believes stays as it is, and nothing that it proposes takes effect.
+    /// Partitions a replica from the group. The replica keeps its last known leader, and its
+    /// proposals are never applied.
     pub fn cut_off(&self, id: ReplicaId) {
         self.set_cut_off(id, true);
     }
 
-    /// Connects a replica again; it hears who leads.
+    /// Reconnects a partitioned replica and notifies it of the current leader.
     pub fn reconnect(&self, id: ReplicaId) {
         self.set_cut_off(id, false);
     }
 
-    /// Has the leader's next proposals meet `faults`, one each.
+    /// Injects `faults` into the leader's next proposals, one per proposal.
     pub fn fault(&self, faults: impl IntoIterator<Item = LocalFault>) {
         self.lock().faults.extend(faults);
     }
@@ -132,7 +136,7 @@ impl LocalGroup {
         if let Some(member) = core.member(id) {
             member.cut_off = cut_off;
         }
-        core.tell();
+        core.publish_leadership();
     }
 
     fn lock(&self) -> MutexGuard<'_, Core> {
@@ -142,12 +146,12 @@ impl LocalGroup {
 
 impl Core {
     fn member(&mut self, id: ReplicaId) -> Option<&mut Member> {
-        let place = usize::try_from(id.0.checked_sub(1)?).ok()?;
-        self.members.get_mut(place)
+        let index = usize::try_from(id.0.checked_sub(1)?).ok()?;
+        self.members.get_mut(index)
     }
 
-    /// Tells every replica that can hear it who leads.
-    fn tell(&self) {
+    /// Notifies every connected replica of the current leader.
+    fn publish_leadership(&self) {
         for (id, member) in (1..).map(ReplicaId).zip(&self.members) {
             let leads = self.leader == Some(id);
             let (local, just_elected) = (leads && self.confirmed, leads && !self.confirmed);
@@ -159,7 +163,8 @@ impl Core {
         }
     }
 
-    /// What the replica `id` believes, and whether it is cut off.
+    /// Returns the leadership as last seen by replica `id`, and whether that replica is
+    /// partitioned.
     fn leadership_state(&mut self, id: ReplicaId) -> (Leadership, bool) {
         self.member(id).map_or((Leadership::default(), true), |member| {
             (*member.leadership.borrow(), member.cut_off)
@@ -178,14 +183,15 @@ impl Core {
                 Ok(Applied { index, answer })
             }
             Err(fault) => {
-                tracing::error!(%fault, "the local group stops");
+                tracing::error!(%fault, "cannot apply a log entry; stopping the local group");
                 self.failed = true;
                 Err(ProposeError::Stopping)
             }
         }
     }
 
-    /// Takes a proposal of `id`; none: it is answered by its deadline alone.
+    /// Handles a proposal from replica `id`. Returns `None` if the caller must time out without a
+    /// response.
     fn propose(&mut self, id: ReplicaId, payload: Bytes) -> Option<Result<Applied, ProposeError>> {
         let (believed, cut_off) = self.leadership_state(id);
         if !believed.local {
@@ -195,7 +201,7 @@ impl Core {
             return None;
         }
         for delayed in std::mem::take(&mut self.delayed) {
-            // Nobody waits for its answer any more.
+            // The caller of a delayed proposal has already timed out, so the result is dropped.
             let _ = self.apply(&delayed);
         }
         match self.faults.pop_front() {
@@ -273,15 +279,16 @@ impl Consensus for LocalReplica {
         }
         let own = self.id;
         let others = (1..).map(ReplicaId).zip(&core.members);
-        let heir = others.filter(|(id, member)| *id != own && !member.cut_off).map(|(id, _)| id);
-        let Some(heir) = heir.min() else {
+        let successor =
+            others.filter(|(id, member)| *id != own && !member.cut_off).map(|(id, _)| id);
+        let Some(successor) = successor.min() else {
             let reason = "no other voter answers".to_owned();
             return Err(MembershipError::BadTarget { id: own, reason });
         };
         core.term += 1;
-        core.leader = Some(heir);
-        core.tell();
-        Ok(heir)
+        core.leader = Some(successor);
+        core.publish_leadership();
+        Ok(successor)
     }
 }
 

@@ -6,7 +6,7 @@ use navarch_host::FakeClock;
 
 use super::*;
 
-/// Remembers what was applied; refuses to understand `bad`.
+/// A state machine that records applied entries and fails on the payload `bad`.
 #[derive(Default)]
 struct Register(Arc<Mutex<Vec<(u64, Bytes)>>>);
 
@@ -31,7 +31,7 @@ impl StateMachine for Register {
     }
 }
 
-struct Bench {
+struct Fixture {
     time: Arc<FakeClock>,
     clock: Clock,
     group: LocalGroup,
@@ -41,7 +41,7 @@ struct Bench {
 const ONE: ReplicaId = ReplicaId(1);
 const TWO: ReplicaId = ReplicaId(2);
 
-impl Bench {
+impl Fixture {
     fn new() -> Self {
         let time = FakeClock::new(1_000);
         let clock = Clock::fake(Arc::clone(&time));
@@ -62,21 +62,19 @@ impl Bench {
     }
 }
 
-/// Without it two replicas could both get their proposals in, and nothing above would be fenced for real.
 #[test]
-fn only_the_leader_proposes() {
-    let bench = Bench::new();
-    assert_eq!(bench.propose(ONE, "a"), Some(Err(ProposeError::NotLeader { leader: None })));
-    bench.group.elect(Some(TWO));
-    assert_eq!(bench.propose(ONE, "b"), Some(Err(ProposeError::NotLeader { leader: Some(TWO) })));
-    let applied = bench.propose(TWO, "c").unwrap().unwrap();
+fn local_group_accepts_proposals_only_from_leader() {
+    let fixture = Fixture::new();
+    assert_eq!(fixture.propose(ONE, "a"), Some(Err(ProposeError::NotLeader { leader: None })));
+    fixture.group.elect(Some(TWO));
+    assert_eq!(fixture.propose(ONE, "b"), Some(Err(ProposeError::NotLeader { leader: Some(TWO) })));
+    let applied = fixture.propose(TWO, "c").unwrap().unwrap();
     assert_eq!((applied.index, &*applied.answer), (1, &b"c"[..]));
-    assert_eq!(bench.applied(), ["c"]);
+    assert_eq!(fixture.applied(), ["c"]);
 }
 
-/// Without it a test of lost answers would test something else than it says.
 #[test]
-fn each_fault_does_what_it_says() {
+fn injected_faults_determine_response_and_whether_proposal_is_applied() {
     let unknown = || Some(Err(unknown()));
     let table = [
         (LocalFault::Refuse, Some(Err(ProposeError::Overloaded { limit: 0 })), vec!["next"]),
@@ -85,56 +83,53 @@ fn each_fault_does_what_it_says() {
         (LocalFault::Delay, None, vec!["it", "next"]),
     ];
     for (fault, answer, applied) in table {
-        let bench = Bench::new();
-        bench.group.elect(Some(ONE));
-        bench.group.fault([fault]);
-        assert_eq!(bench.propose(ONE, "it"), answer, "{fault:?}");
-        assert!(bench.propose(ONE, "next").unwrap().is_ok(), "{fault:?}");
-        assert_eq!(bench.applied(), applied, "{fault:?}");
+        let fixture = Fixture::new();
+        fixture.group.elect(Some(ONE));
+        fixture.group.fault([fault]);
+        assert_eq!(fixture.propose(ONE, "it"), answer, "{fault:?}");
+        assert!(fixture.propose(ONE, "next").unwrap().is_ok(), "{fault:?}");
+        assert_eq!(fixture.applied(), applied, "{fault:?}");
     }
 }
 
-/// Without it a leader that is cut off would learn of its successor, which a real one does not.
 #[tokio::test(flavor = "current_thread")]
-async fn a_replica_that_is_cut_off_neither_hears_nor_changes_anything() {
-    let bench = Bench::new();
-    bench.group.elect(Some(ONE));
-    let old = bench.group.replica(ONE);
-    bench.group.cut_off(ONE);
-    bench.group.elect(Some(TWO));
+async fn partitioned_leader_misses_new_election_and_cannot_commit() {
+    let fixture = Fixture::new();
+    fixture.group.elect(Some(ONE));
+    let old = fixture.group.replica(ONE);
+    fixture.group.cut_off(ONE);
+    fixture.group.elect(Some(TWO));
     assert!(old.leadership().borrow().local);
     assert!(!old.quorum_acknowledged_within(Duration::from_secs(1)));
-    let deadline = bench.clock.now() + Duration::from_secs(1);
+    let deadline = fixture.clock.now() + Duration::from_secs(1);
     let proposed = tokio::spawn(async move { old.propose(Bytes::from("a"), deadline).await });
-    bench.time.advance(Duration::from_secs(1)).await;
+    fixture.time.advance(Duration::from_secs(1)).await;
     assert_eq!(proposed.await.unwrap(), Err(unknown()));
-    assert!(bench.propose(TWO, "b").unwrap().is_ok());
-    bench.group.reconnect(ONE);
-    let heard = *bench.group.replica(ONE).leadership().borrow();
-    assert_eq!((heard.term, heard.leader, heard.local), (2, Some(TWO), false));
-    assert_eq!(bench.applied(), ["b"]);
+    assert!(fixture.propose(TWO, "b").unwrap().is_ok());
+    fixture.group.reconnect(ONE);
+    let latest = *fixture.group.replica(ONE).leadership().borrow();
+    assert_eq!((latest.term, latest.leader, latest.local), (2, Some(TWO), false));
+    assert_eq!(fixture.applied(), ["b"]);
 }
 
-/// Without it a leader that cannot open its session would keep leading.
 #[test]
-fn leadership_is_handed_to_another() {
-    let bench = Bench::new();
-    bench.group.elect(Some(ONE));
-    let deadline = bench.clock.now();
-    let handed = bench.group.replica(ONE).hand_over(deadline).now_or_never().unwrap();
-    assert_eq!((handed, bench.group.leader()), (Ok(TWO), Some(TWO)));
-    bench.group.cut_off(ONE);
-    let stuck = bench.group.replica(TWO).hand_over(deadline).now_or_never().unwrap();
+fn leadership_transfer_requires_a_connected_voter() {
+    let fixture = Fixture::new();
+    fixture.group.elect(Some(ONE));
+    let deadline = fixture.clock.now();
+    let handed = fixture.group.replica(ONE).hand_over(deadline).now_or_never().unwrap();
+    assert_eq!((handed, fixture.group.leader()), (Ok(TWO), Some(TWO)));
+    fixture.group.cut_off(ONE);
+    let stuck = fixture.group.replica(TWO).hand_over(deadline).now_or_never().unwrap();
     assert!(matches!(stuck, Err(MembershipError::BadTarget { .. })), "{stuck:?}");
 }
 
-/// Without it a state machine that met an unknown entry would go on without it.
 #[test]
-fn an_entry_that_is_not_understood_ends_it() {
-    let bench = Bench::new();
-    bench.group.elect(Some(ONE));
+fn local_group_stops_after_entry_fails_to_apply() {
+    let fixture = Fixture::new();
+    fixture.group.elect(Some(ONE));
     for text in ["bad", "good"] {
-        assert_eq!(bench.propose(ONE, text), Some(Err(ProposeError::Stopping)));
+        assert_eq!(fixture.propose(ONE, text), Some(Err(ProposeError::Stopping)));
     }
-    assert!(bench.applied().is_empty());
+    assert!(fixture.applied().is_empty());
 }

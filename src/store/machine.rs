@@ -6,36 +6,40 @@ use navarch_fleet::{Applied, FleetState, HIGHEST_LEVEL, LOWEST_LEVEL};
 use prost::Message as _;
 use tokio::sync::watch;
 
-/// A state of the fleet and the log index it reflects. Cheap to clone.
+/// An immutable fleet state and the log index it reflects. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct View {
-    /// Index of the last entry that the state holds.
+    /// The index of the last log entry applied to the state.
     pub index: u64,
-    /// The state, which never changes again.
+    /// The immutable fleet state.
     pub fleet: Arc<FleetState>,
 }
 
-/// Readers wait while an entry is applied in place. Larger entries, such as digests of heartbeats, take too long for that.
+/// Maximum size of an entry that is applied in place. In-place updates block readers, so larger
+/// entries such as heartbeat digests are applied to a copy.
 const IN_PLACE_BYTES: usize = 4_096;
 
-/// The fleet state as `cluster` sees it.
+/// Adapts the fleet state to `cluster`'s state machine trait.
 ///
-/// A second reference to the state makes each change copy its path through the persistent maps. So the published view is the only
-/// one, and changes in place while no reader holds it.
+/// While a second reference to the state exists, every change copies a path in the persistent maps.
+/// To avoid that cost, the published view holds the only reference and is updated in place unless a
+/// reader holds it.
 pub struct FleetMachine {
-    /// The state for the rest of a batch that could not go on in place; none: the published view has it.
+    /// A working copy for the rest of a batch that cannot be applied in place. `None` while the
+    /// published view is the current state.
     copy: Option<FleetState>,
     views: watch::Sender<View>,
 }
 
 impl FleetMachine {
-    /// An empty fleet, and where its views appear.
+    /// Returns a state machine with an empty fleet, and a receiver for its views.
     pub fn new() -> (Self, watch::Receiver<View>) {
         let (views, receiver) = watch::channel(View::default());
         (Self { copy: None, views }, receiver)
     }
 
-    /// None: a reader holds the view. Watchers are woken at the end of the batch.
+    /// Applies an entry directly to the published view. Returns `None` if a reader holds the view.
+    /// Watchers are not notified until the batch ends.
     fn apply_in_place(
         &self,
         index: u64,
@@ -120,9 +124,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a view could change under its reader, or an entry be lost between the view and the copy.
     #[test]
-    fn a_view_holds_exactly_the_entries_up_to_its_index() {
+    fn view_contains_exactly_the_entries_up_to_its_index() {
         let (mut machine, views) = FleetMachine::new();
         let mut held = Vec::new();
         for index in 1..=40_u64 {

@@ -5,11 +5,12 @@ use std::{
 
 use navarch_host::{Clock, Instant};
 
-/// LogTime follows the wall clock by no more than one part in this many, so that a wall clock that leaps
-/// moves no deadline at once (`slewed towards the wall clock by at most 1 %`).
+/// Limits how fast log time is slewed toward the wall clock: by at most 1% of the elapsed time. A
+/// wall-clock jump therefore does not make deadlines expire immediately.
 const SLEW_DIVISOR: u32 = 100;
 
-/// LogTime of a session: its opening time plus monotonic time since, slewed towards the wall clock.
+/// The log time within a leader session: the opening time plus the monotonic time elapsed since,
+/// slewed toward the wall clock.
 #[derive(Debug)]
 pub struct SessionClock {
     clock: Clock,
@@ -23,20 +24,21 @@ struct Reading {
 }
 
 impl SessionClock {
-    /// A clock that stands at zero until [`SessionClock::open`] sets it.
+    /// Creates a clock that starts at zero. Call [`SessionClock::open`] to set it.
     pub fn new(clock: Clock) -> Self {
         let reading = Reading { log_time: Duration::ZERO, at: clock.now() };
         Self { clock, reading: Mutex::new(reading) }
     }
 
-    /// Starts a session at `log_time_ms`, the LogTime of its opening entry.
+    /// Sets the clock to `log_time_ms`, the log time of the entry that opened the session.
     pub fn open(&self, log_time_ms: u64) {
         let reading =
             Reading { log_time: Duration::from_millis(log_time_ms), at: self.clock.now() };
         *self.reading.lock().unwrap_or_else(PoisonError::into_inner) = reading;
     }
 
-    /// LogTime now, in milliseconds since the Unix epoch. Never goes back within a session.
+    /// Returns the current log time, in milliseconds since the Unix epoch. The value never
+    /// decreases within a session.
     pub fn now_ms(&self) -> u64 {
         let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
         let now = self.clock.now();
@@ -58,9 +60,8 @@ mod tests {
 
     const HOUR: Duration = Duration::from_secs(3_600);
 
-    /// Without it a wall clock that leaps would fire every deadline of the fleet at once.
     #[tokio::test]
-    async fn a_leap_of_the_wall_clock_moves_log_time_by_one_percent_at_most() {
+    async fn wall_clock_jump_changes_log_time_rate_by_at_most_one_percent() {
         let fake = FakeClock::new(1_000_000);
         let session = SessionClock::new(Clock::fake(fake.clone()));
         session.open(1_000_000);
@@ -73,9 +74,8 @@ mod tests {
         }
     }
 
-    /// Without it LogTime would stay off for ever after a session opened at another replica's time.
     #[tokio::test]
-    async fn log_time_comes_back_to_the_wall_clock() {
+    async fn log_time_converges_to_wall_clock() {
         let fake = FakeClock::new(10_000_000);
         let session = SessionClock::new(Clock::fake(fake.clone()));
         session.open(10_030_000);

@@ -1,4 +1,4 @@
-//! A store on a fake clock, for tests of the modules above.
+//! A store on a fake clock, for tests of the modules that depend on the store.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,10 +12,10 @@ use super::{
     Author, Committed, FleetMachine, FleetStore, LeadershipState, LocalGroup, ProposeError, View,
 };
 
-/// When tests begin: a plausible wall clock.
+/// The wall-clock time at which tests start, in milliseconds since the Unix epoch.
 pub const START_MS: u64 = 1_700_000_000_000;
 
-/// Replicas 1 and 2 over one fleet.
+/// A local group of replicas 1 and 2 that share one fleet state.
 pub struct TestGroup {
     pub time: Arc<FakeClock>,
     pub clock: Clock,
@@ -35,12 +35,12 @@ impl TestGroup {
         Self { time, clock, group, views }
     }
 
-    /// The store of one replica.
+    /// Returns a store for replica `id`.
     pub fn store(&self, id: u64) -> FleetStore {
         FleetStore::new(self.group.replica(ReplicaId(id)), self.views.clone(), self.clock.clone())
     }
 
-    /// The store of a replica that leads, in a session that it has just opened.
+    /// Elects replica `id`, opens a session, and returns the replica's store and the session ID.
     pub fn leading(&self, id: u64) -> (FleetStore, u64) {
         self.group.elect(Some(ReplicaId(id)));
         let store = self.store(id);
@@ -61,8 +61,12 @@ impl TestGroup {
     }
 }
 
-/// Proposes on a local group, which answers at once unless it was told not to.
+/// Submits a proposal to a local group synchronously. Panics if an injected fault delays the
+/// response.
 pub fn propose(store: &FleetStore, kind: Kind, author: &Author) -> Result<Committed, ProposeError> {
     let deadline = store.clock().now() + Duration::from_secs(10);
-    store.propose(kind, author, deadline).now_or_never().expect("it hangs")
+    store
+        .propose(kind, author, deadline)
+        .now_or_never()
+        .expect("the proposal did not complete immediately")
 }

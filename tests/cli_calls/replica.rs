@@ -13,18 +13,18 @@ use navarch_proto::api::{
 use serde_json::Value;
 use tonic::{Request, Response, Status, async_trait};
 
-/// A replica that knows nodes, commands and nothing else.
+/// A mock replica that records nodes, commands and heartbeats.
 #[derive(Default)]
 pub(crate) struct Replica {
     pub(crate) nodes: Mutex<BTreeMap<String, api::NodeInfo>>,
     pub(crate) issued: Mutex<Vec<api::IssueCommandRequest>>,
-    pub(crate) beats: Mutex<HashMap<String, u32>>,
+    pub(crate) heartbeats: Mutex<HashMap<String, u32>>,
 }
 
 type Answer<T> = Result<Response<T>, Status>;
 
-fn none<T>() -> Answer<T> {
-    Err(Status::unimplemented("not by this test's replica"))
+fn not_implemented<T>() -> Answer<T> {
+    Err(Status::unimplemented("not implemented by the mock replica"))
 }
 
 #[async_trait]
@@ -53,12 +53,12 @@ impl ControlPlaneService for Replica {
     ) -> Answer<api::HeartbeatResponse> {
         let request = request.into_inner();
         if request.metrics.unwrap_or_default().gpu_metrics.len() == 8 {
-            *self.beats.lock().unwrap().entry(request.node_id).or_default() += 1;
+            *self.heartbeats.lock().unwrap().entry(request.node_id).or_default() += 1;
         }
         Ok(Response::new(api::HeartbeatResponse::default()))
     }
 
-    /// One node a page, to see the pages put together.
+    /// Returns one node per page, to exercise pagination.
     async fn list_nodes(
         &self,
         request: Request<api::ListNodesRequest>,
@@ -112,7 +112,7 @@ impl ControlPlaneService for Replica {
         &self,
         _: Request<api::ReportHealthRequest>,
     ) -> Answer<api::ReportHealthResponse> {
-        none()
+        not_implemented()
     }
 
     async fn send_heartbeat(
@@ -126,21 +126,21 @@ impl ControlPlaneService for Replica {
         &self,
         _: Request<api::GetNodeCommandsRequest>,
     ) -> Answer<api::GetNodeCommandsResponse> {
-        none()
+        not_implemented()
     }
 
     async fn poll_commands(
         &self,
         _: Request<api::PollCommandsRequest>,
     ) -> Answer<api::PollCommandsResponse> {
-        none()
+        not_implemented()
     }
 
     async fn ack_command(
         &self,
         _: Request<api::AckCommandRequest>,
     ) -> Answer<api::AckCommandResponse> {
-        none()
+        not_implemented()
     }
 
     async fn list_instances(
@@ -154,7 +154,7 @@ impl ControlPlaneService for Replica {
         &self,
         _: Request<api::GetInstanceRequest>,
     ) -> Answer<api::GetInstanceResponse> {
-        none()
+        not_implemented()
     }
 }
 
@@ -190,21 +190,21 @@ impl ReplicaService for Replica {
         &self,
         _: Request<api::AddReplicaRequest>,
     ) -> Answer<api::AddReplicaResponse> {
-        none()
+        not_implemented()
     }
 
     async fn promote_replica(
         &self,
         _: Request<api::PromoteReplicaRequest>,
     ) -> Answer<api::PromoteReplicaResponse> {
-        none()
+        not_implemented()
     }
 
     async fn remove_replica(
         &self,
         _: Request<api::RemoveReplicaRequest>,
     ) -> Answer<api::RemoveReplicaResponse> {
-        none()
+        not_implemented()
     }
 
     async fn transfer_leader(
@@ -216,14 +216,14 @@ impl ReplicaService for Replica {
     }
 
     async fn get_level(&self, _: Request<api::GetLevelRequest>) -> Answer<api::GetLevelResponse> {
-        none()
+        not_implemented()
     }
 
     async fn change_level(
         &self,
         _: Request<api::ChangeLevelRequest>,
     ) -> Answer<api::ChangeLevelResponse> {
-        none()
+        not_implemented()
     }
 
     type SaveSnapshotStream = tokio_stream::Empty<Result<api::SaveSnapshotResponse, tonic::Status>>;
@@ -236,13 +236,13 @@ impl ReplicaService for Replica {
     }
 }
 
-/// A served replica and its address.
-pub(crate) struct Served {
+/// A running mock replica and its address.
+pub(crate) struct MockServer {
     pub(crate) replica: Arc<Replica>,
     pub(crate) address: SocketAddr,
 }
 
-impl Served {
+impl MockServer {
     pub(crate) async fn start() -> Self {
         let replica = Arc::new(Replica::default());
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

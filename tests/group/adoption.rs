@@ -1,4 +1,4 @@
-//! `navarch instance adopt` against an EC2 account whose machines and failures the test chooses.
+//! Tests of `navarch instance adopt` against a mock EC2 account.
 
 use std::{
     collections::BTreeMap,
@@ -22,18 +22,19 @@ use serde_json::Value;
 use crate::group::{
     LIMIT, Turn, group,
     pools::running,
-    workloads::{navarch, said},
+    workloads::{cli_output, navarch},
 };
 
 const CLUSTER: &str = "navarch.cluster";
 
 type Pairs = BTreeMap<String, String>;
 
-/// The account has every machine that is asked for. An id names what is special about its machine.
+/// A mock EC2 account in which every instance ID exists. Special IDs such as `stopped` or `small`
+/// select the instance's properties.
 #[derive(Default)]
 struct Account {
     tags: BTreeMap<String, Pairs>,
-    /// `CreateTags` is refused if it sets this tag.
+    /// `CreateTags` fails if it sets this tag.
     denied_tag: &'static str,
     /// Calls that are neither reads nor `CreateTags`.
     other_calls: Vec<String>,
@@ -55,25 +56,26 @@ impl Account {
         )
     }
 
-    fn answer(&mut self, asked: &Pairs) -> Result<String, (StatusCode, String)> {
+    fn answer(&mut self, parameters: &Pairs) -> Result<String, (StatusCode, String)> {
         let mut machines = Vec::new();
-        match (asked["Action"].as_str(), asked.get("InstanceId.1")) {
+        match (parameters["Action"].as_str(), parameters.get("InstanceId.1")) {
             ("DescribeInstances", Some(id)) => machines.push(self.describe(id)),
             ("DescribeInstances", None) => {
-                let ours = |tags: &Pairs| tags.get(CLUSTER) == asked.get("Filter.1.Value.1");
+                let ours = |tags: &Pairs| tags.get(CLUSTER) == parameters.get("Filter.1.Value.1");
                 let tagged = self.tags.iter().filter(|(_, tags)| ours(tags));
                 machines.extend(tagged.map(|(id, _)| self.describe(id)));
             }
-            ("CreateTags", _) if asked.values().any(|value| value == self.denied_tag) => {
+            ("CreateTags", _) if parameters.values().any(|value| value == self.denied_tag) => {
                 let error = "<Response><Errors><Error><Code>UnauthorizedOperation</Code></Error></Errors></Response>";
                 return Err((StatusCode::FORBIDDEN, error.to_owned()));
             }
             ("CreateTags", _) => {
                 let tags = (1..).map_while(|number| {
-                    let part = |name: &str| asked.get(&format!("Tag.{number}.{name}")).cloned();
+                    let part =
+                        |name: &str| parameters.get(&format!("Tag.{number}.{name}")).cloned();
                     part("Key").zip(part("Value"))
                 });
-                self.tags.entry(asked["ResourceId.1"].clone()).or_default().extend(tags);
+                self.tags.entry(parameters["ResourceId.1"].clone()).or_default().extend(tags);
             }
             ("DescribeInstanceTypes", _) => {}
             (other, _) => self.other_calls.push(other.to_owned()),
@@ -93,13 +95,15 @@ impl Rig {
             State(account): State<Arc<Mutex<Account>>>,
             body: String,
         ) -> Result<String, (StatusCode, String)> {
-            let Query(asked) = Query::try_from_uri(&format!("/?{body}").parse().unwrap()).unwrap();
-            account.lock().unwrap().answer(&asked)
+            let Query(parameters) =
+                Query::try_from_uri(&format!("/?{body}").parse().unwrap()).unwrap();
+            account.lock().unwrap().answer(&parameters)
         }
         let account = Arc::new(Mutex::new(Account { denied_tag: "none", ..Account::default() }));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        // The same server shows one machine by the HTTP provider protocol, which has no call for tags.
+        // The same server exposes one machine through the HTTP provider protocol, which does not
+        // support tagging.
         let plain = || async { r#"{"id": "own", "state": "running"}"# };
         let router = Router::new()
             .route("/", post(ec2))
@@ -144,14 +148,15 @@ pools:
         serde_json::from_slice(&output.stdout).unwrap_or_default()
     }
 
-    /// Registers the machine's node, runs the command, and expects this exit code and part of its output.
+    /// Registers the machine's node, runs `instance adopt`, and checks the exit code and a
+    /// substring of the output.
     async fn adopt(&self, [provider, id, pool]: [&str; 3], code: u8, part: &str) {
         let request = api::RegisterNodeRequest { node_id: id.to_owned(), ..Default::default() };
         let client = self.group.client_of(0);
         client.call::<RegisterNode>(request, &CallOptions::default()).await.unwrap();
         let line = format!("instance adopt {provider} {id} --pool {pool}");
-        let output = said(self.group.address(0), &line).await;
-        // Errors are wrapped, with a bar at the start of each line.
+        let output = cli_output(self.group.address(0), &line).await;
+        // Error messages are word-wrapped, with a vertical bar at the start of each line.
         let words: Vec<_> =
             output.split_whitespace().filter(|word| !["|", "│"].contains(word)).collect();
         assert!(words[0] == code.to_string() && words.join(" ").contains(part), "{line}: {output}");
@@ -159,7 +164,7 @@ pools:
 }
 
 #[tokio::test]
-async fn a_refused_adoption_records_and_tags_nothing() {
+async fn rejected_adoption_creates_no_record_and_sets_no_tags() {
     let turn = Turn::take().await;
     let rig = Rig::start(&turn).await;
     let foreign = Pairs::from([(CLUSTER.to_owned(), "other".to_owned())]);
@@ -189,7 +194,7 @@ async fn a_refused_adoption_records_and_tags_nothing() {
 }
 
 #[tokio::test]
-async fn an_interrupted_adoption_leaves_no_orphan_and_is_completed_by_a_repeat() {
+async fn interrupted_adoption_leaves_no_orphan_and_completes_on_retry() {
     let turn = Turn::take().await;
     let rig = Rig::start(&turn).await;
     let (client, request) = (rig.group.client_of(0), ["cloud", "own", "a"]);
@@ -200,7 +205,7 @@ async fn an_interrupted_adoption_leaves_no_orphan_and_is_completed_by_a_repeat()
     rig.account().denied_tag = CLUSTER;
     rig.adopt(request, 1, "run the command again").await;
     let recorded = running(&client, "a").await;
-    assert_eq!(recorded.len(), 1, "the record comes before the cluster's tag");
+    assert_eq!(recorded.len(), 1, "the instance must be recorded before the cluster tag is set");
 
     rig.account().denied_tag = "none";
     for _ in 0..2 {
@@ -210,8 +215,13 @@ async fn an_interrupted_adoption_leaves_no_orphan_and_is_completed_by_a_repeat()
     assert_eq!(tags[CLUSTER], rig.json("status").await["cluster_id"]);
     assert_eq!(tags["navarch.instance"], recorded[0].instance_id);
     assert_eq!(rig.json("pool get a").await["target"], 1);
-    assert_eq!(rig.json("get own").await["status"], "NODE_STATUS_ACTIVE", "it gets no preflight");
-    // At $50 an hour, the years before the adoption would cost far more.
+    assert_eq!(
+        rig.json("get own").await["status"],
+        "NODE_STATUS_ACTIVE",
+        "an adopted node must skip preflight"
+    );
+    // Cost must accrue from the adoption. At $50 per hour, counting from the 2020 launch would give
+    // far more.
     let cost = rig.json("cost --since 2020-01-01").await["total"].clone();
     assert!(cost["dollars_an_hour"] == 50.0 && cost["dollars"].as_f64() < Some(50.0), "{cost}");
     assert_eq!(rig.account().other_calls, [""; 0]);

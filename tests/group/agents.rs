@@ -13,10 +13,9 @@ use navarch_proto::api::{self, CommandState};
 
 use crate::group::{LIMIT, Turn, group};
 
-/// Without it a lost answer could have a command carried out twice, or its result be forgotten. `navarch-chaos commands` is
-/// the long form.
+/// `navarch-chaos commands` is the longer version of this test.
 #[tokio::test]
-async fn half_of_all_answers_to_agents_are_lost() {
+async fn commands_run_exactly_once_when_half_of_responses_are_lost() {
     let turn = Turn::take().await;
     let limit = Duration::from_secs(300);
     let options = runs::CommandsOptions { agents: 2, commands: 8, limit };
@@ -26,10 +25,9 @@ async fn half_of_all_answers_to_agents_are_lost() {
     assert!(report.lost > 10, "{report:?}");
 }
 
-/// Without it what a GPU had while the group was away, or while its agent was dead, would never be known.
-/// `navarch-chaos outbox` is the long form.
+/// `navarch-chaos outbox` is the longer version of this test.
 #[tokio::test]
-async fn agents_that_are_cut_off_and_killed_deliver_what_they_saw() {
+async fn agents_deliver_all_events_despite_partitions_and_kills() {
     let turn = Turn::take().await;
     let cut = Duration::from_secs(10);
     let options = runs::OutboxOptions { agents: 2, cut, events: 60, kills: 2 };
@@ -38,9 +36,8 @@ async fn agents_that_are_cut_off_and_killed_deliver_what_they_saw() {
     assert_eq!(report.acknowledged, 126, "{report:?}");
 }
 
-/// Without it a command that runs for minutes would look as if its node had never heard of it.
 #[tokio::test]
-async fn a_command_under_way_is_shown_as_delivered() {
+async fn running_command_is_listed_as_delivered_then_succeeded() {
     let turn = Turn::take().await;
     let options = group();
     let program = options.program.clone();
@@ -77,7 +74,8 @@ async fn a_command_under_way_is_shown_as_delivered() {
         .await
         .unwrap();
     }
-    // Acknowledged once more it stays what it is; another node's, or nobody's, is refused by its name.
+    // A repeated acknowledgment succeeds. Acknowledging an unknown command or another node's
+    // command fails with an error that names it.
     let acknowledge = |node_id: &str, command_id: &str| {
         let request = api::AckCommandRequest {
             node_id: node_id.to_owned(),

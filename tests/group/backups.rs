@@ -10,17 +10,18 @@ use navarch_proto::api;
 
 use crate::group::{LIMIT, Turn, group, restore::restore};
 
-/// Files that each replica keeps.
-const KEPT: usize = 3;
+/// Number of backup files that each replica retains.
+const RETAINED: usize = 3;
 
-/// A backup every two seconds; each replica has a directory beside its data, where it is not told another.
+/// Returns a configuration that takes a backup every two seconds into the default directory, next
+/// to each replica's data directory.
 fn fleet() -> FleetFile {
     let mut fleet = FleetFile::quiet();
-    fleet.server.push(format!("backup: {{every: 2s, keep: {KEPT}}}"));
+    fleet.server.push(format!("backup: {{every: 2s, keep: {RETAINED}}}"));
     fleet
 }
 
-/// Names of the files in the directory of replica `index`, the oldest first.
+/// Returns the backup file names of replica `index`, oldest first.
 fn files(group: &Group, index: usize) -> Vec<String> {
     let Ok(entries) = fs::read_dir(directory(group, index)) else { return Vec::new() };
     let name = |entry: fs::DirEntry| entry.file_name().into_string().unwrap();
@@ -40,7 +41,8 @@ async fn backup(client: &Client) -> Result<api::BackupStatus, String> {
     answer.map_err(|error| error.to_string())?.message.backup.ok_or("no backup".to_owned())
 }
 
-/// Waits until replica `index` has saved so many files that are still there, and nothing else lies beside them.
+/// Waits until the backup directory of replica `index` has exactly `count` snapshots and no other
+/// files.
 async fn wait_for(host: &Host, group: &Group, index: usize, count: usize) {
     until(host, "backups", LIMIT, || async {
         let files = files(group, index);
@@ -51,16 +53,15 @@ async fn wait_for(host: &Host, group: &Group, index: usize, count: usize) {
     .unwrap();
 }
 
-/// Without it backups would end with the leader that began them, or be found useless when one is needed.
 #[tokio::test]
-async fn backups_go_on_under_the_next_leader_and_restore() {
+async fn backups_continue_after_failover_and_can_be_restored() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, GroupOptions { fleet: fleet(), ..group() }).await.unwrap();
     let first = group.leader(LIMIT).await.unwrap();
-    wait_for(host, &group, first, KEPT).await;
+    wait_for(host, &group, first, RETAINED).await;
     let oldest = files(&group, first)[0].clone();
-    until(host, "the oldest file to go", LIMIT, || async {
+    until(host, "the oldest backup to be deleted", LIMIT, || async {
         if files(&group, first).contains(&oldest) { Err(oldest.clone()) } else { Ok(()) }
     })
     .await
@@ -69,12 +70,16 @@ async fn backups_go_on_under_the_next_leader_and_restore() {
     group.kill(first).await.unwrap();
     let next = group.leader(LIMIT).await.unwrap();
     assert_ne!(first, next);
-    wait_for(host, &group, next, KEPT).await;
+    wait_for(host, &group, next, RETAINED).await;
     group.start_replica(first).unwrap();
     group.wait_ready(first, LIMIT).await.unwrap();
-    let told = backup(&group.client_of(next)).await.unwrap();
-    assert_eq!((told.replica.as_str(), told.failed_attempts), (group.name(next), 0), "{told:?}");
-    assert!(told.path.starts_with(directory(&group, next).to_str().unwrap()), "{told:?}");
+    let status = backup(&group.client_of(next)).await.unwrap();
+    assert_eq!(
+        (status.replica.as_str(), status.failed_attempts),
+        (group.name(next), 0),
+        "{status:?}"
+    );
+    assert!(status.path.starts_with(directory(&group, next).to_str().unwrap()), "{status:?}");
     let metrics = http::get(host, group.address(next), "/metrics", LIMIT).await.unwrap().body;
     for series in [
         "navarch_last_backup_timestamp_seconds 1",

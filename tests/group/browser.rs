@@ -4,14 +4,14 @@ use navarch_proto::api;
 
 use crate::group::{LIMIT, Turn, group};
 
-/// An HTTP client without TLS.
+/// Returns an HTTP client for plaintext connections.
 pub(crate) fn browser() -> reqwest::Client {
-    // Only the first call installs it; reqwest wants one even where no TLS is spoken.
+    // `reqwest` needs a crypto provider even without TLS. Only the first call installs it.
     let _ = rustls::crypto::ring::default_provider().install_default();
     reqwest::Client::new()
 }
 
-/// Reads server-sent events from a replica until one is of `kind`; answers its index.
+/// Reads server-sent events until one has the given `kind`. Returns that event's index and text.
 async fn until_event(host: &Host, url: &str, last: Option<u64>, kind: &str) -> (u64, String) {
     let reading = async {
         let mut request = browser().get(url);
@@ -22,21 +22,22 @@ async fn until_event(host: &Host, url: &str, last: Option<u64>, kind: &str) -> (
         assert_eq!(response.headers()["content-type"], "text/event-stream");
         let mut text = String::new();
         loop {
-            let chunk = response.chunk().await.unwrap().expect("the stream goes on");
+            let chunk = response.chunk().await.unwrap().expect("the stream must stay open");
             text.push_str(std::str::from_utf8(&chunk).unwrap());
             let whole = text.rfind("\n\n").map_or("", |end| &text[..end]);
-            let told = whole.split("\n\n").find(|one| one.contains(&format!("event: {kind}\n")));
-            if let Some(index) = told.and_then(|one| one.strip_prefix("id: ")?.split_once('\n')) {
-                return (index.0.parse().unwrap(), told.unwrap_or_default().to_owned());
+            let matching =
+                whole.split("\n\n").find(|one| one.contains(&format!("event: {kind}\n")));
+            if let Some(index) = matching.and_then(|one| one.strip_prefix("id: ")?.split_once('\n'))
+            {
+                return (index.0.parse().unwrap(), matching.unwrap_or_default().to_owned());
             }
         }
     };
     host.clock.timeout(LIMIT, reading).await.unwrap()
 }
 
-/// Without it a browser would have to poll, or would miss what happened while it changed from one replica to another.
 #[tokio::test]
-async fn browsers_follow_the_journal_over_replicas() {
+async fn server_sent_event_stream_resumes_on_another_replica() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let group = Group::start(host, group()).await.unwrap();
@@ -55,7 +56,7 @@ async fn browsers_follow_the_journal_over_replicas() {
     let (next, event) = until_event(host, &url(1), Some(seen), "node-registered").await;
     assert!(next > seen && event.contains(r#""subject":"node/second""#), "{event}");
 
-    // As after a restore, when less has happened than was seen.
+    // A client can be ahead of the event log after a restore from a backup.
     let beyond = format!("http://{}/v1/events?since={}", group.address(2), next + 1_000);
     let refused = browser().get(beyond).send().await.unwrap();
     assert!(refused.status().is_client_error(), "{}", refused.status());

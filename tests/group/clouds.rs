@@ -7,11 +7,11 @@ use navarch_chaos::{
 
 use crate::group::{
     LIMIT, Turn, group,
-    pools::{dealings, kill, running},
-    workloads::said,
+    pools::{kill, launches_and_terminations, running},
+    workloads::cli_output,
 };
 
-/// The group's key for machines that it buys, as the product makes it.
+/// Creates a join key with `navarch tls init` and returns its path.
 pub(crate) fn join_key(folder: &Path) -> String {
     let made = Command::new(env!("CARGO_BIN_EXE_navarch"))
         .args(["tls", "init", "--hosts", "127.0.0.1"])
@@ -46,9 +46,8 @@ pools:
     Group::start(&turn.host, options).await.unwrap()
 }
 
-/// Without it nobody could rent a machine of these clouds, or would pay for some that nobody uses.
 #[tokio::test]
-async fn a_pool_grows_heals_and_goes_at_each_cloud() {
+async fn pool_scales_up_replaces_and_scales_down_on_lambda_aws_and_gcp() {
     let turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     for cloud in [CloudApi::Lambda, CloudApi::Aws, CloudApi::Gcp] {
@@ -64,14 +63,18 @@ async fn a_pool_grows_heals_and_goes_at_each_cloud() {
                 if is.len() == count && !is.contains(without) {
                     return Ok(());
                 }
-                Err(format!("{cloud:?}: {is:?}: {}", said(&addresses, "explain pool a").await))
+                Err(format!(
+                    "{cloud:?}: {is:?}: {}",
+                    cli_output(&addresses, "explain pool a").await
+                ))
             })
             .await
             .unwrap();
         };
-        // A new group takes what the first release does not know a little later.
+        // The command is retried because a new group enables features beyond 0.1.0 only after a
+        // short delay.
         until(&turn.host, "the pool", LIMIT, || async {
-            let scaled = said(&addresses, "pool scale a --nodes 4").await;
+            let scaled = cli_output(&addresses, "pool scale a --nodes 4").await;
             if scaled.starts_with("0 ") { Ok(()) } else { Err(scaled) }
         })
         .await
@@ -80,13 +83,13 @@ async fn a_pool_grows_heals_and_goes_at_each_cloud() {
         let lost = running(&client, "a").await.remove(0);
         kill(&turn.host, &group, &lost, "terminates").await;
         wait("the replacement", 4, &lost.instance_id).await;
-        said(&addresses, "pool scale a --nodes 0").await;
-        until(&turn.host, "the end of all machines", LIMIT, || async {
-            let [bought, ended] = dealings(&turn.host, &group).await;
-            if bought.len() == 5 && bought == ended {
+        cli_output(&addresses, "pool scale a --nodes 0").await;
+        until(&turn.host, "all machines to terminate", LIMIT, || async {
+            let [launched, ended] = launches_and_terminations(&turn.host, &group).await;
+            if launched.len() == 5 && launched == ended {
                 Ok(())
             } else {
-                Err(format!("{bought:?} {ended:?}"))
+                Err(format!("{launched:?} {ended:?}"))
             }
         })
         .await
@@ -94,26 +97,25 @@ async fn a_pool_grows_heals_and_goes_at_each_cloud() {
     }
 }
 
-/// Without it a reserved machine would be given back, or the next leader forget the repair or the spare.
 #[tokio::test]
-async fn a_spare_stands_in_while_the_provider_repairs_a_host() {
+async fn spare_covers_for_host_repair_across_leader_failover() {
     let turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     for cloud in [CloudApi::Http, CloudApi::Gcp] {
-        // With that label, simulated agents report boot ids.
+        // The `repairs` label makes simulated agents report boot IDs.
         let pool = "min_nodes: 3, max_nodes: 4, spares: 1, labels: {repairs: reboot}, health: {repair: [repair-host, replace]}";
         let mut group = start(&turn, cloud, folder.path(), pool).await;
         let (client, addresses) = (group.client().unwrap(), group.addresses().join(","));
         let wait = async |line: &str, expected: &str| {
             until(&turn.host, expected, LIMIT, || async {
-                let answer = said(&addresses, line).await;
+                let answer = cli_output(&addresses, line).await;
                 if answer.contains(expected) { Ok(()) } else { Err(format!("{cloud:?}: {answer}")) }
             })
             .await
             .unwrap();
         };
         wait("explain pool a", "1 of 1 ready").await;
-        let active = said(&addresses, "list --status active -o name").await;
+        let active = cli_output(&addresses, "list --status active -o name").await;
         let machines = running(&client, "a").await;
         let broken = machines.iter().find(|one| active.contains(&one.provider_ref)).unwrap();
         kill(&turn.host, &group, broken, "stays").await;
@@ -121,7 +123,7 @@ async fn a_spare_stands_in_while_the_provider_repairs_a_host() {
         let leader = group.leader(LIMIT).await.unwrap();
         group.kill(leader).await.unwrap();
         wait(&format!("explain node {}", broken.provider_ref), "reserved as a spare").await;
-        let [bought, ended] = dealings(&turn.host, &group).await;
-        assert_eq!((bought.len(), ended.len()), (4, 0));
+        let [launched, ended] = launches_and_terminations(&turn.host, &group).await;
+        assert_eq!((launched.len(), ended.len()), (4, 0));
     }
 }

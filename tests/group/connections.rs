@@ -7,12 +7,12 @@ use tokio::net::TcpStream;
 use crate::group::{LIMIT, Turn, group};
 
 const OPEN_FILES: u64 = 400;
-/// Entries between two snapshots.
+/// Number of log entries between snapshots.
 const SNAPSHOT_EVERY: u64 = 20;
 
-/// Without it a replica with too many clients could not open the file of its next snapshot, and would stop.
+/// A replica that runs out of file descriptors cannot write its next snapshot and stops.
 #[tokio::test]
-async fn clients_leave_a_replica_the_files_that_it_needs() {
+async fn connection_limit_reserves_file_descriptors_for_snapshots() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let options = navarch_chaos::proc::GroupOptions { replicas: 1, ..group() };
@@ -25,7 +25,7 @@ async fn clients_leave_a_replica_the_files_that_it_needs() {
         let node = api::RegisterNodeRequest { node_id: format!("n{number}"), ..Default::default() };
         client.call::<RegisterNode>(node, &CallOptions::default()).await.unwrap();
     };
-    // Its connection is open before the others come.
+    // The client connects before the other connections use up the limit.
     register(0).await;
     let replica = Pid::from_raw(group.process_id(0).unwrap().try_into().unwrap());
     let files = Rlimit { current: Some(OPEN_FILES), maximum: Some(OPEN_FILES) };
@@ -36,10 +36,10 @@ async fn clients_leave_a_replica_the_files_that_it_needs() {
         others.push(TcpStream::connect(group.address(0)).await.unwrap());
     }
     let log = || std::fs::read_to_string(group.log(0)).unwrap();
-    let told = until(host, "a refusal in the log", LIMIT, || async {
+    let waiting = until(host, "a refusal in the log", LIMIT, || async {
         if log().contains("too many connections") { Ok(()) } else { Err(log()) }
     });
-    told.await.unwrap();
+    waiting.await.unwrap();
     for number in 1..=5 * SNAPSHOT_EVERY {
         register(number).await;
     }

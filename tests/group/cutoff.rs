@@ -4,10 +4,9 @@ use navarch_chaos::{report::Report as _, runs};
 
 use crate::group::{Turn, group};
 
-/// Without it a cut network would have its machines replaced, or the breaker would close with a flood of losses.
-/// `navarch-chaos cutoff` is the long form.
+/// `navarch-chaos cutoff` is the longer version of this test.
 #[tokio::test]
-async fn a_pool_that_is_cut_off_is_not_replaced() {
+async fn partition_of_most_of_a_pool_causes_no_replacements() {
     let turn = Turn::take().await;
     let options = runs::CutoffOptions { nodes: 10, shares: vec![60], cut: Duration::from_secs(9) };
     let report = runs::cutoff(&turn.host, group(), options).await.unwrap();

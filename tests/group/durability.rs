@@ -6,9 +6,9 @@ use navarch_chaos::{
 
 use crate::group::{Turn, group, skip};
 
-/// Without it a power cut could take what was acknowledged: a killed process alone never shows that.
+/// The test traces `fsync` calls because killing a process cannot reveal unsynced writes.
 #[tokio::test]
-async fn acknowledged_writes_are_synced_on_a_majority_before() {
+async fn writes_are_synced_on_a_majority_before_acknowledgment() {
     let Some(strace) = find_strace() else {
         return skip("the trace of syncs: strace is not installed");
     };

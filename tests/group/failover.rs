@@ -7,15 +7,13 @@ use navarch_chaos::{
 
 use crate::group::{Turn, group};
 
-/// Without it a killed leader could take acknowledged writes with it, or a retry be done twice.
 #[tokio::test]
-async fn nothing_acknowledged_is_lost_when_leaders_are_killed() {
+async fn acknowledged_writes_survive_leader_kills() {
     survives(5, Victims::Leader).await;
 }
 
-/// Without it what was acknowledged could be in memory alone when the whole group is killed.
 #[tokio::test]
-async fn nothing_acknowledged_is_lost_when_all_replicas_are_killed() {
+async fn acknowledged_writes_survive_killing_all_replicas() {
     survives(2, Victims::All).await;
 }
 
@@ -46,22 +44,21 @@ fn measured(fault: MeasuredFault, load: Loads, record: &Path) -> AvailabilityOpt
     }
 }
 
-/// Without it every rolling restart would fail calls, or make them wait for an election.
 #[tokio::test]
-async fn a_leader_that_stops_hands_over_without_a_failed_call() {
+async fn rolling_restart_transfers_leadership_without_failed_calls() {
     let turn = Turn::take().await;
     let records = tempfile::tempdir().unwrap();
     let options = measured(MeasuredFault::RollingRestart, Loads::Loaded, records.path());
     let report = runs::availability(&turn.host, group(), options).await.unwrap();
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
-    // An election takes 0.9 s at least; this machine may be busy.
+    // An election takes at least 0.9 s, so this bound shows a leadership transfer while allowing
+    // for a busy machine.
     let gap = report.measured[0].first_write;
     assert!(gap.p50_ms < 500.0, "{gap:?}");
 }
 
-/// Without it nobody could tell whether a failover waits for its detection, its election or its clients.
 #[tokio::test]
-async fn a_killed_leader_is_measured_phase_by_phase() {
+async fn availability_run_measures_each_phase_of_a_failover() {
     let turn = Turn::take().await;
     let records = tempfile::tempdir().unwrap();
     let options = measured(MeasuredFault::Kill, Loads::Loaded, records.path());
@@ -71,12 +68,13 @@ async fn a_killed_leader_is_measured_phase_by_phase() {
     let [measured] = &record.availability[..] else { panic!("{record:?}") };
     let (detect, elect) = (measured.detect.unwrap(), measured.elect.unwrap());
     assert_eq!([detect.count, elect.count, measured.first_write.count], [3; 3]);
-    // No write is acknowledged before somebody leads, and nobody leads before somebody campaigned.
+    // The first write must come after the failure is detected, because it needs a newly elected
+    // leader.
     assert!(measured.first_write.max_ms > detect.max_ms, "{measured:?}");
     assert!(measured.first_act.unwrap().max_ms > detect.max_ms, "{measured:?}");
     assert!(record.faults.iter().all(|fault| fault.injection == Injection::Injected), "{record:?}");
     assert!(record.invariants.iter().all(|it| it.verdict == Verdict::Held), "{record:?}");
-    // Silence is in the curve as slices in which nothing was acknowledged.
+    // Each outage must appear in the load curve as intervals with no acknowledged writes.
     let silent = record.load.iter().filter(|point| point.acknowledged == 0).count();
     assert!(silent >= 3 && record.load.len() > 3 * 5, "{silent} of {}", record.load.len());
 }

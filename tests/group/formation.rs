@@ -2,9 +2,8 @@ use navarch_chaos::runs::{self, FormationOptions};
 
 use crate::group::{Turn, group};
 
-/// Without it a machine that restarts during the first start could split the group in two for good.
 #[tokio::test]
-async fn replicas_killed_while_they_form_a_group_end_as_one() {
+async fn replicas_killed_during_bootstrap_still_form_one_group() {
     let turn = Turn::take().await;
     let options = FormationOptions { kills: 10 };
     let report = runs::formation(&turn.host, group(), options).await.unwrap();

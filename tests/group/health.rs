@@ -7,9 +7,10 @@ use navarch::client::{
 use navarch_chaos::proc::Group;
 use navarch_proto::api;
 
-use crate::group::{LIMIT, Turn, group, workloads::said};
+use crate::group::{LIMIT, Turn, group, workloads::cli_output};
 
-/// The fifth page retirement of a day, a rule on trial, and one that cannot be evaluated.
+/// A policy with a rule that fails to evaluate, a shadow rule, and a rule that matches the fifth
+/// XID 63 in a day.
 const WINDOW: &str = "
 version: v1
 rules:
@@ -18,14 +19,14 @@ rules:
   - {name: fifth, condition: 'history.gpu.count(\"xid:63\", \"24h\") >= 5', result: unhealthy}
 ";
 
-/// A policy that says one thing of every event.
+/// Returns a policy that assigns `result` to every event.
 fn always(result: &str) -> String {
     format!(
         "version: v1\nrules:\n  - {{name: all-{result}, condition: 'true', result: {result}}}\n"
     )
 }
 
-/// A configuration whose only peculiarity is its policy; the arguments that apply it.
+/// Writes a configuration with the given policy and returns the CLI arguments that apply it.
 fn apply(directory: &Path, policy: &str) -> String {
     let policy_file = directory.join("policy.yaml");
     fs::write(&policy_file, policy).unwrap();
@@ -43,7 +44,7 @@ async fn register(client: &Client, node_id: &str) {
     client.call::<RegisterNode>(request, &CallOptions::default()).await.unwrap();
 }
 
-/// Reports an XID of GPU 3; what the node's status is afterwards.
+/// Reports XID 63 on GPU 3 and returns the node's resulting status.
 async fn report(client: &Client, node_id: &str, seconds: i64) -> api::NodeStatus {
     let event = api::HealthEvent {
         timestamp: Some(prost_types::Timestamp { seconds, nanos: 0 }),
@@ -73,20 +74,18 @@ async fn count(client: &Client, kind: &str) -> usize {
     answer.message.events.iter().filter(|event| event.kind == kind).count()
 }
 
-/// Without it a change of leader would forget four of five page retirements, tell again what was told, or lose which
-/// event it was.
 #[tokio::test]
-async fn the_fifth_event_counts_over_a_change_of_leader() {
+async fn health_event_history_survives_leader_failover() {
     let turn = Turn::take().await;
     let mut group = Group::start(&turn.host, group()).await.unwrap();
     let client = group.client().unwrap();
     let addresses = group.addresses().join(",");
-    let applied = said(&addresses, &apply(&group.directory(), WINDOW)).await;
+    let applied = cli_output(&addresses, &apply(&group.directory(), WINDOW)).await;
     assert!(applied.starts_with("0 "), "{applied}");
     register(&client, "n").await;
     for second in 1..=4 {
         assert_eq!(report(&client, "n", second).await, api::NodeStatus::Active, "{second}");
-        // An agent that heard no answer sends it again.
+        // The duplicate simulates an agent's retry and must not count.
         assert_eq!(report(&client, "n", second).await, api::NodeStatus::Active, "{second}");
     }
     let leader = group.leader(LIMIT).await.unwrap();
@@ -98,28 +97,27 @@ async fn the_fifth_event_counts_over_a_change_of_leader() {
     assert_eq!(node.health_rule, "fifth");
     assert_eq!((event.code, event.gpu_index, &*event.gpu_uuid), (63, 3, "GPU-3"));
     assert_eq!(event.timestamp.map(|at| at.seconds), Some(5));
-    let explained = said(&addresses, "explain node n").await;
+    let explained = cli_output(&addresses, "explain node n").await;
     for part in ["xid 63 of GPU 3 (GPU-3)", "row remapped", "5 health events remembered"] {
         assert!(explained.contains(part), "{part}: {explained}");
     }
-    let shown = said(&addresses, "get n").await;
+    let shown = cli_output(&addresses, "get n").await;
     assert!(shown.contains("xid 63 of GPU 3 (GPU-3), reported"), "{shown}");
     assert_eq!(count(&client, "health-rule-failed").await, 1);
     assert_eq!(count(&client, "health-rule-shadowed").await, 1);
-    let status = said(&addresses, "status").await;
+    let status = cli_output(&addresses, "status").await;
     assert!(status.contains("broken could not be evaluated: No such key: absent"), "{status}");
 }
 
-/// Without it replicas could judge by different policies, or a slip in a file stop all of them from judging.
 #[tokio::test]
-async fn a_policy_holds_at_once_on_every_replica_and_a_bad_one_nowhere() {
+async fn policy_applies_immediately_on_all_replicas_and_invalid_one_is_rejected() {
     let turn = Turn::take().await;
     let group = Group::start(&turn.host, group()).await.unwrap();
     let client = group.client().unwrap();
     let mut number = 0;
     for (at, result) in [(0, "healthy"), (1, "degraded"), (2, "unhealthy"), (0, "degraded")] {
         let line = apply(&group.directory(), &always(result));
-        let applied = said(group.address(at), &line).await;
+        let applied = cli_output(group.address(at), &line).await;
         assert!(applied.starts_with("0 "), "{applied}");
         for index in 0..group.len() {
             number += 1;
@@ -132,7 +130,7 @@ async fn a_policy_holds_at_once_on_every_replica_and_a_bad_one_nowhere() {
         }
     }
     let bad = always("healthy").replace("'true'", "'event.systm == 1'");
-    let refused = said(group.address(1), &apply(&group.directory(), &bad)).await;
+    let refused = cli_output(group.address(1), &apply(&group.directory(), &bad)).await;
     assert!(!refused.starts_with("0 ") && refused.contains("event.system"), "{refused}");
     for index in 0..group.len() {
         let id = format!("after-{index}");

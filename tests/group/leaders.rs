@@ -4,10 +4,9 @@ use navarch_chaos::{report::Report as _, runs};
 
 use crate::group::{Turn, group};
 
-/// Without it a leader that freezes, or that is new and has heard nobody yet, could declare healthy nodes lost.
-/// `navarch-chaos leaders` is the long form.
+/// `navarch-chaos leaders` is the longer version of this test.
 #[tokio::test]
-async fn no_node_that_beats_is_lost_whatever_happens_to_leaders() {
+async fn leader_freezes_and_kills_never_mark_heartbeating_nodes_lost() {
     let turn = Turn::take().await;
     let options = runs::LeadersOptions {
         nodes: 100,
@@ -21,10 +20,9 @@ async fn no_node_that_beats_is_lost_whatever_happens_to_leaders() {
     assert_eq!((report.frozen, report.killed), (1, 2));
 }
 
-/// Without it an observer could miss that a node became unhealthy while leaders change. `navarch-chaos observers` is the
-/// long form.
+/// `navarch-chaos observers` is the longer version of this test.
 #[tokio::test]
-async fn observers_are_told_of_every_change_whatever_happens_to_leaders() {
+async fn observers_receive_every_change_across_leader_failovers() {
     let turn = Turn::take().await;
     let options = runs::ObserversOptions { failovers: 3, nodes: 10 };
     let report = runs::observers(&turn.host, group(), options).await.unwrap();

@@ -19,7 +19,7 @@ use serde_json::Value;
 
 use crate::group::{LIMIT, Turn, group};
 
-/// A group with a machine at a fake cloud that no scenario has made.
+/// A fleet with one machine that was not created by a scenario.
 const FLEET: &str = "
 providers:
   rack: {type: http, url: 'http://{cloud}'}
@@ -27,7 +27,7 @@ pools:
   precious: {provider: rack, instance_type: h100-8x, min_nodes: 1, max_nodes: 2}
 ";
 
-/// Too short for anything to go wrong.
+/// A minimal 12-second scenario.
 const TINY: &str = "\
 name: tiny
 duration: 12s
@@ -55,7 +55,7 @@ fn navarch(arguments: &[&str]) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// Waits for the end of a process without holding up those that it calls.
+/// Waits for a child process to exit without blocking the async runtime.
 async fn ended(child: Child) -> Output {
     tokio::task::spawn_blocking(|| child.wait_with_output().unwrap()).await.unwrap()
 }
@@ -64,7 +64,7 @@ fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Everything that a run asserted must have held.
+/// Asserts that a live run passed all of its assertions, and returns its JSON output.
 fn assert_passed(output: &Output) -> Value {
     let run: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|error| {
         panic!("{error}: {}\n{}", String::from_utf8_lossy(&output.stdout), stderr(output))
@@ -103,7 +103,7 @@ async fn leader(client: &Client, group: &Group) -> usize {
     (0..group.len()).find(|&index| group.name(index) == name).expect("a replica of the group")
 }
 
-/// Waits until a pool holds that many machines, healthy ones alone.
+/// Waits until a pool has exactly `count` machines, all of them healthy.
 async fn wait_for(host: &Host, client: &Client, count: u32) {
     until(host, "a pool of that size", LIMIT, || async {
         let options = CallOptions::default();
@@ -116,8 +116,9 @@ async fn wait_for(host: &Host, client: &Client, count: u32) {
     .unwrap();
 }
 
-/// No machine may have been bought twice for one order, and none may be left. Answers how many there were.
-fn assert_bought_once(folder: &Path) -> usize {
+/// Asserts that no launch request created two machines and that all machines were terminated.
+/// Returns the number launched.
+fn assert_launched_once(folder: &Path) -> usize {
     let (mut orders, mut machines) = (BTreeSet::new(), BTreeSet::new());
     for cloud in ["first", "second"] {
         let ledger = fs::read_to_string(folder.join(format!("cloud-{cloud}.jsonl"))).unwrap();
@@ -126,11 +127,11 @@ fn assert_bought_once(folder: &Path) -> usize {
             let text = |key: &str| entry[key].as_str().unwrap_or_default().to_owned();
             match entry["effect"].as_str() {
                 Some("created") => {
-                    assert!(orders.insert(text("idempotency_key")), "bought twice: {line}");
+                    assert!(orders.insert(text("idempotency_key")), "launched twice: {line}");
                     machines.insert(text("instance_id"));
                 }
                 Some("terminated") => {
-                    assert!(machines.remove(&text("instance_id")), "ended twice: {line}");
+                    assert!(machines.remove(&text("instance_id")), "terminated twice: {line}");
                 }
                 _ => {}
             }
@@ -140,11 +141,10 @@ fn assert_bought_once(folder: &Path) -> usize {
     orders.len()
 }
 
-/// Without it a scenario would hold only as long as no leader dies, or a group would keep what it was played with.
 #[tokio::test]
-async fn a_scenario_holds_while_the_leader_is_killed_and_leaves_nothing() {
+async fn live_scenario_passes_across_leader_kill_and_cleans_up() {
     let turn = Turn::take().await;
-    // Nothing but an interval, which is no reason to refuse a scenario.
+    // The group sets only an interval, which does not count as an existing configuration.
     let fleet =
         FleetFile { server: vec!["heartbeat_interval: 24h".to_owned()], sections: String::new() };
     let options = GroupOptions { fleet, ..group() };
@@ -167,15 +167,16 @@ async fn a_scenario_holds_while_the_leader_is_killed_and_leaves_nothing() {
     wait_for(&turn.host, &client, 2).await;
     let victim = leader(&client, &group).await;
     group.kill(victim).await.unwrap();
-    // The load has come, and the survivors have bought for it.
+    // The surviving replicas scale the pool up in response to the scenario's load.
     wait_for(&turn.host, &client, 4).await;
     group.start_replica(victim).unwrap();
     let output = ended(run).await;
     let run = assert_passed(&output);
-    let machines = assert_bought_once(&data);
+    let machines = assert_launched_once(&data);
     assert_eq!(run["machines_bought"], machines, "{:#}", run["journal"]);
     assert_eq!((pools(&client).await, nodes(&client).await), (vec![], vec![]));
-    // The records of the orders that the dry provider refused stay for a while, and are in nobody's way.
+    // Records of launches rejected during the capacity outage remain for a while, but must not
+    // block another run.
     let file = folder.path().join("tiny.yaml");
     fs::write(&file, TINY).unwrap();
     let file = file.to_str().unwrap();
@@ -183,9 +184,8 @@ async fn a_scenario_holds_while_the_leader_is_killed_and_leaves_nothing() {
     assert_passed(&ended(navarch(&arguments)).await);
 }
 
-/// Without it somebody could lose a fleet by trying a scenario.
 #[tokio::test]
-async fn a_group_with_machines_is_refused_and_left_alone() {
+async fn live_scenario_refuses_group_with_real_machines_and_changes_nothing() {
     let turn = Turn::take().await;
     let fleet = FleetFile {
         server: ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned).into(),
@@ -202,18 +202,17 @@ async fn a_group_with_machines_is_refused_and_left_alone() {
         let mut arguments = vec!["sim", "run", "live-smoke", "--live", "-s", &servers];
         arguments.extend(force);
         let output = ended(navarch(&arguments)).await;
-        let said = stderr(&output);
-        assert_eq!(output.status.code(), Some(1), "{said}");
+        let cli_output = stderr(&output);
+        assert_eq!(output.status.code(), Some(1), "{cli_output}");
         for part in ["pool precious (1 machine)", "instance i-", "providers.rack", "--server"] {
-            assert!(said.contains(part), "{part}: {said}");
+            assert!(cli_output.contains(part), "{part}: {cli_output}");
         }
     }
     assert_eq!((pools(&client).await, instances(&client).await), before);
 }
 
-/// Without it a person without a group could not play anything live, or a group would be left running.
 #[tokio::test]
-async fn a_group_is_started_for_a_scenario_and_ends_with_it() {
+async fn live_scenario_without_server_starts_and_stops_a_temporary_group() {
     let _turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     let (file, data) = (folder.path().join("tiny.yaml"), folder.path().join("data"));

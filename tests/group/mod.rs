@@ -1,51 +1,52 @@
-//! A group of real processes: killed, stopped, wiped, cut off, grown and shrunk, while clients call it.
+//! Integration tests that run a group of real replica processes. Replicas are killed, paused,
+//! wiped, isolated, added and removed while clients call them.
 //!
-//! | module | what is shown |
+//! | module | what it tests |
 //! |---|---|
-//! | `failover` | nothing acknowledged is lost, done twice or read stale; a leader that stops hands over |
-//! | `formation` | replicas killed while they form a group end as one |
-//! | `agents` | real agents execute each command once while answers are lost, and deliver what they saw when cut off and killed |
-//! | `membership` | a wiped replica comes back under a new id; three become five and three again |
-//! | `adoption` | a refused or interrupted `instance adopt` does no harm |
-//! | `verbs` | every verb of the CLI runs successfully and has its effect |
-//! | `browser` | the journal as server-sent events |
+//! | `failover` | acknowledged writes are never lost, duplicated or read stale; graceful leadership transfer |
+//! | `formation` | replicas killed during bootstrap still form one group |
+//! | `agents` | exactly-once commands and reliable event delivery with real agents |
+//! | `membership` | replacing a wiped replica; growing from three replicas to five and back |
+//! | `adoption` | a rejected or interrupted `instance adopt` is harmless |
+//! | `verbs` | every CLI command succeeds and takes effect |
+//! | `browser` | the event log as server-sent events |
 //! | `web_ui` | forms have no default action, and an uncordon needs a confirmation of each active fault |
-//! | `redundancy` | the web UI, the CLI and the metrics count live voters, and agree |
-//! | `clouds` | pools at clouds that speak as Lambda, AWS and Google do, with agents that prove that they were bought |
-//! | `own_machines` | pools of hosts behind an sshd, and of containers, with real agents |
-//! | `command_line` | commands say what is so and what to do, also of a replica or a group that cannot serve |
-//! | `connections` | clients cannot take the open files that a replica needs for itself |
-//! | `cut_off` | a replica without a majority says so, and answers stale reads |
-//! | `cutoff` | part of a pool falls silent: losses and replacements stop at the breaker |
-//! | `durability` | acknowledged writes were synced on a majority before |
-//! | `peers` | clients that nobody here wrote register at one replica and read from the others |
-//! | `wire` | errors and deadlines are the contract's at every replica |
-//! | `steps` | leaders die in the middle of their work: nothing is bought twice, leaked, or ended for no reason |
-//! | `tls` | a group whose public ports speak TLS alone |
-//! | `queue` | a pool follows the queue that is reported of it, over a change of leader too |
-//! | `gpus` | GPUs that were given up on are listed, and let back for good |
-//! | `nodes` | machines speak for themselves alone, with a secret of their own |
-//! | `nvml` | an agent with GPUs tells of them, whatever one of them does |
-//! | `health` | rules count over a change of leader; a policy holds at once everywhere, a bad one nowhere |
-//! | `leaders` | no node that beats is lost, and observers miss nothing, whatever happens to leaders |
-//! | `people` | people with tokens of their own do what their roles allow |
-//! | `pools` | pools come to their minimum and back to it, and go with their machines; the journal says who and why |
-//! | `workloads` | a workload system is told of drains, cordons and health, and may refuse a drain |
-//! | `live` | a scenario holds over a change of leader, leaves nothing, and takes nobody's fleet |
-//! | `backups` | the group saves itself by schedule, under each leader, and what it saved restores |
-//! | `released` | a build gets along with what earlier releases stored and offered |
-//! | `restore` | a fleet restored from a snapshot stands still, takes up what it does not know, and goes on |
-//! | `scopes` | people who have one pool can see, count and change nothing of another |
-//! | `set_up` | new machines are set up over SSH, over a change of leader too, or say why not |
-//! | `strangers` | credentials of another group admit nobody, and say why |
-//! | `scenarios` | faults composed, and power cuts: every invariant holds, and disks that lie are found out |
+//! | `redundancy` | the web UI, the CLI and the metrics agree on the number of live voters |
+//! | `clouds` | pools on emulated Lambda, AWS and Google clouds, with join tokens |
+//! | `join_tokens` | launched machines authenticate with join tokens |
+//! | `static_machines` | pools of static SSH hosts and of Docker containers, with real agents |
+//! | `command_line` | CLI output and exit codes, including for an unavailable replica or group |
+//! | `connections` | clients cannot exhaust a replica's file descriptors |
+//! | `cut_off` | a replica without a quorum reports not ready and serves stale reads |
+//! | `cutoff` | the breaker stops node losses and replacements when part of a pool is partitioned |
+//! | `durability` | writes are synced on a majority before they are acknowledged |
+//! | `peers` | third-party clients register at one replica and read from the others |
+//! | `wire` | every replica returns the documented errors and honors deadlines |
+//! | `steps` | leader crashes cause no duplicate launches, leaks or needless terminations |
+//! | `tls` | a group with TLS-only public ports |
+//! | `queue` | a pool scales with its reported job queue, also across a failover |
+//! | `gpus` | listing and releasing quarantined GPUs |
+//! | `nodes` | per-node secrets, join tokens and token rotation |
+//! | `nvml` | an agent keeps reporting its GPUs when one of them misbehaves |
+//! | `health` | event history survives a failover; policies apply atomically on all replicas |
+//! | `leaders` | leader failures cause no false node losses and no missed observer calls |
+//! | `roles` | named tokens and their roles |
+//! | `pools` | pools recover to their minimum size and are removed with their machines |
+//! | `workloads` | a workload system is notified of drains, cordons and health, and can reject a drain |
+//! | `live` | live scenarios survive a failover, clean up, and never change a real fleet |
+//! | `backups` | scheduled backups continue across failovers and can be restored |
+//! | `released` | compatibility with the stored data and interfaces of earlier releases |
+//! | `restore` | a restored fleet starts in adopt mode, adopts unknown machines and resumes |
+//! | `scopes` | a token scoped to one pool cannot read or change another pool |
+//! | `ssh_setup` | SSH setup of new machines, across a failover and with errors |
+//! | `foreign_credentials` | credentials of another group are rejected with a clear error |
+//! | `scenarios` | invariants hold under combined faults and power loss, and lost syncs are detected |
 //!
-//! `navarch-chaos` has the long forms.
+//! `navarch-chaos` has longer versions of these tests.
 
 mod adoption;
 mod agents;
 mod backups;
-mod bought_machines;
 mod browser;
 mod clouds;
 mod command_line;
@@ -54,27 +55,28 @@ mod cut_off;
 mod cutoff;
 mod durability;
 mod failover;
+mod foreign_credentials;
 mod formation;
 mod gpus;
 mod health;
+mod join_tokens;
 mod leaders;
 mod live;
 mod membership;
 mod nodes;
 mod nvml;
-mod own_machines;
 mod peers;
-mod people;
 mod pools;
 mod queue;
 mod redundancy;
 mod released;
 mod restore;
+mod roles;
 mod scenarios;
 mod scopes;
-mod set_up;
+mod ssh_setup;
+mod static_machines;
 mod steps;
-mod strangers;
 mod tls;
 mod verbs;
 mod web_ui;
@@ -86,7 +88,7 @@ use std::{io::Write as _, time::Duration};
 use navarch_chaos::{Host, proc::GroupOptions};
 use tokio::sync::{Mutex, MutexGuard};
 
-/// How long anything may take that is waited for: far above what it takes, for machines are busy.
+/// Timeout for any wait. It is generous because test machines can be heavily loaded.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Groups would take the processor from each other, and elect for lack of it.
@@ -105,7 +107,7 @@ impl Turn {
     }
 }
 
-/// Three replicas of the program under test.
+/// Returns options for a group of three replicas of the binary under test.
 fn group() -> GroupOptions {
     GroupOptions::new(env!("CARGO_BIN_EXE_navarch").into())
 }

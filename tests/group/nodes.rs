@@ -1,4 +1,4 @@
-//! Machines that speak for themselves alone.
+//! Tests of node authentication: per-node secrets, join tokens and token rotation.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -15,7 +15,7 @@ use secrecy::SecretString;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use crate::group::{LIMIT, Turn, group, people::said_to, restore::restore_as};
+use crate::group::{LIMIT, Turn, group, restore::restore_as, roles::cli_output_as};
 
 pub(crate) const OPERATORS: &str = "of-operators";
 pub(crate) const AGENTS: &str = "of-agents";
@@ -24,8 +24,8 @@ pub(crate) fn variables(variables: &[(&str, &str)]) -> Vec<(String, String)> {
     variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-/// A group whose operators share one token and whose agents share another.
-pub(crate) async fn guarded(turn: &Turn) -> Group {
+/// Starts a group with one shared operator token and one shared agent token.
+pub(crate) async fn start_with_tokens(turn: &Turn) -> Group {
     let environment =
         variables(&[("NAVARCH_AUTH_TOKEN", OPERATORS), ("NAVARCH_AGENT_TOKEN", AGENTS)]);
     let server = ["heartbeat_interval: 1s", "heartbeat_timeout: 30s"].map(str::to_owned).into();
@@ -42,7 +42,7 @@ pub(crate) fn client(turn: &Turn, group: &Group, token: &str) -> Client {
     Client::new(&group.addresses(), options).unwrap()
 }
 
-/// An agent with a directory of its own, which is started with `token`.
+/// Starts an agent process with `token` and a separate state directory.
 pub(crate) fn agent(group: &Group, node_id: &str, token: &str) -> Process {
     let folder = group.directory().join(node_id);
     fs::create_dir_all(&folder).unwrap();
@@ -78,8 +78,8 @@ pub(crate) async fn healthy(turn: &Turn, client: &Client, agent: &Process, node_
     .unwrap();
 }
 
-/// The code with which a fault that is told of a node is refused.
-pub(crate) async fn condemn(client: &Client, node_id: &str) -> Option<Code> {
+/// Reports a fatal XID for a node. Returns the error code if the report is rejected.
+pub(crate) async fn report_fatal_xid(client: &Client, node_id: &str) -> Option<Code> {
     let event = api::HealthEvent {
         event_type: api::HealthEventType::Xid.into(),
         metrics: [("xid_code".to_owned(), "79".to_owned())].into(),
@@ -97,24 +97,23 @@ pub(crate) async fn condemn(client: &Client, node_id: &str) -> Option<Code> {
         .map(|error| error.code())
 }
 
-/// Without it whoever has the token of all agents, or the secret of one node, could have any machine replaced.
 #[tokio::test]
-async fn nobody_speaks_for_a_node_that_has_a_secret() {
+async fn node_with_secret_cannot_be_impersonated_by_other_credentials() {
     let turn = Turn::take().await;
-    let group = guarded(&turn).await;
+    let group = start_with_tokens(&turn).await;
     let (operator, shared) = (client(&turn, &group, OPERATORS), client(&turn, &group, AGENTS));
     let mut agent_a = agent(&group, "node-a", AGENTS);
     let agent_b = agent(&group, "node/b ä", AGENTS);
     healthy(&turn, &operator, &agent_a, "node-a").await;
     healthy(&turn, &operator, &agent_b, "node/b ä").await;
-    assert_eq!(condemn(&shared, "node-a").await, Some(Code::PermissionDenied));
+    assert_eq!(report_fatal_xid(&shared, "node-a").await, Some(Code::PermissionDenied));
     let secret = fs::read_to_string(group.directory().join("node-a/state/secret")).unwrap();
     let own = client(&turn, &group, &format!("nvn_{}_node%2Da", secret.trim()));
-    assert_eq!(condemn(&own, "node/b ä").await, Some(Code::PermissionDenied));
-    let beat = api::HeartbeatRequest { node_id: "node/b ä".to_owned(), ..Default::default() };
-    let refused = own.call::<Heartbeat>(beat, &CallOptions::default()).await.unwrap_err();
+    assert_eq!(report_fatal_xid(&own, "node/b ä").await, Some(Code::PermissionDenied));
+    let heartbeat = api::HeartbeatRequest { node_id: "node/b ä".to_owned(), ..Default::default() };
+    let refused = own.call::<Heartbeat>(heartbeat, &CallOptions::default()).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    // Nor does anybody take its name while it is heard from.
+    // The node's ID cannot be registered again while its agent is connected.
     let take = api::RegisterNodeRequest {
         node_id: "node-a".to_owned(),
         secret_hash: vec![1; 32],
@@ -124,18 +123,17 @@ async fn nobody_speaks_for_a_node_that_has_a_secret() {
     assert_eq!(refused.code(), Code::AlreadyExists, "{refused}");
     assert_eq!(status_of(&operator, "node-a").await, Ok(api::HealthStatus::Healthy));
 
-    // Its agent comes back with the secret, whatever token it is started with.
+    // A restarted agent authenticates with its stored secret, even if its token is wrong.
     agent_a.kill().await.unwrap();
     let agent_a = agent(&group, "node-a", "changed meanwhile");
     healthy(&turn, &operator, &agent_a, "node-a").await;
     assert!(agent_a.log_tail().contains("registered"), "{}", agent_a.log_tail());
 }
 
-/// Without it a rack could not be brought in without a token that speaks for every other machine.
 #[tokio::test]
-async fn a_rack_joins_with_a_token_of_its_own() {
+async fn join_token_admits_nodes_to_its_pool_until_its_uses_run_out() {
     let turn = Turn::take().await;
-    let group = guarded(&turn).await;
+    let group = start_with_tokens(&turn).await;
     let operator = client(&turn, &group, OPERATORS);
     let folder = tempfile::tempdir().unwrap();
     let (admin, file) = (folder.path().join("admin"), folder.path().join("rack"));
@@ -145,11 +143,11 @@ async fn a_rack_joins_with_a_token_of_its_own() {
         "token create rack-a --role join --pool racks --nodes rack-a-* --uses 1 --out {}",
         file.display()
     );
-    assert!(said_to(&admin, server, &made).starts_with("0 "));
+    assert!(cli_output_as(&admin, server, &made).starts_with("0 "));
     let token = fs::read_to_string(&file).unwrap().trim().to_owned();
     let first = agent(&group, "rack-a-1", &token);
     healthy(&turn, &operator, &first, "rack-a-1").await;
-    let joined = said_to(&admin, server, "list --pool racks -o name");
+    let joined = cli_output_as(&admin, server, "list --pool racks -o name");
     assert!(joined.contains("rack-a-1"), "{joined}");
     let second = agent(&group, "rack-a-2", &token);
     until(&turn.host, "a refusal", LIMIT, || async {
@@ -159,18 +157,18 @@ async fn a_rack_joins_with_a_token_of_its_own() {
     .await
     .unwrap();
     assert!(status_of(&operator, "rack-a-2").await.is_err());
-    let may = said_to(&file, server, "list");
+    let may = cli_output_as(&file, server, "list");
     assert!(may.starts_with("6 "), "{may}");
 }
 
-/// Restarts one replica after the other with these variables.
+/// Performs a rolling restart with the given environment variables.
 async fn restart(turn: &Turn, group: &mut Group, changed: &[(&str, &str)]) {
     for index in 0..group.len() {
         group.terminate(index).await.unwrap();
         group.set_environment(index, &variables(changed));
         group.start_replica(index).unwrap();
         let address = group.address(index).to_owned();
-        until(&turn.host, "a replica that serves", LIMIT, || async {
+        until(&turn.host, "the replica to be ready", LIMIT, || async {
             let answer = http::get(&turn.host, &address, "/readyz", LIMIT).await?;
             if answer.status == 200 { Ok(()) } else { Err(answer.body) }
         })
@@ -179,7 +177,8 @@ async fn restart(turn: &Turn, group: &mut Group, changed: &[(&str, &str)]) {
     }
 }
 
-/// Cordons and uncordons a node until it is told to stop; how often it did, or the first refusal.
+/// Alternately cordons and uncordons a node until `stop` is canceled. Returns the number of
+/// commands, or the first error.
 async fn keep_writing(client: Client, stop: CancellationToken) -> Result<usize, String> {
     for count in 0.. {
         if stop.is_cancelled() {
@@ -200,11 +199,10 @@ async fn keep_writing(client: Client, stop: CancellationToken) -> Result<usize, 
     Ok(0)
 }
 
-/// Without it a change of the tokens would refuse whoever has the old one, and nodes be lost until their agents have the new one.
 #[tokio::test]
-async fn tokens_are_changed_without_refusing_anybody() {
+async fn shared_token_rotation_rejects_no_calls_and_loses_no_nodes() {
     let turn = Turn::take().await;
-    let mut group = guarded(&turn).await;
+    let mut group = start_with_tokens(&turn).await;
     let operator = client(&turn, &group, OPERATORS);
     let agent_a = agent(&group, "node-a", AGENTS);
     healthy(&turn, &operator, &agent_a, "node-a").await;
@@ -220,12 +218,12 @@ async fn tokens_are_changed_without_refusing_anybody() {
     let agent_b = agent(&group, "node-b", AGENTS);
     healthy(&turn, &operator, &agent_b, "node-b").await;
 
-    // People go on with tokens of their own, and nobody has the old ones any more.
+    // Operators switch to named tokens, after which the old shared tokens are removed.
     let folder = tempfile::tempdir().unwrap();
     let (admin, file) = (folder.path().join("admin"), folder.path().join("ada"));
     fs::write(&admin, "new-of-operators").unwrap();
     let made = format!("token create ada --role admin --out {}", file.display());
-    assert!(said_to(&admin, &group.addresses()[0], &made).starts_with("0 "));
+    assert!(cli_output_as(&admin, &group.addresses()[0], &made).starts_with("0 "));
     stop.cancel();
     let written = old.await.unwrap();
     assert!(written.as_ref().is_ok_and(|count| *count > 20), "{written:?}");
@@ -237,16 +235,16 @@ async fn tokens_are_changed_without_refusing_anybody() {
     stop.cancel();
     let written = writing.await.unwrap();
     assert!(written.as_ref().is_ok_and(|count| *count > 20), "{written:?}");
-    assert_eq!(condemn(&operator, "node-b").await, Some(Code::Unauthenticated));
-    // Both agents were started with a token that admits no more.
+    assert_eq!(report_fatal_xid(&operator, "node-b").await, Some(Code::Unauthenticated));
+    // Both agents were started with a token that is no longer valid, but they have node secrets.
     for (agent, node) in [(&agent_a, "node-a"), (&agent_b, "node-b")] {
         healthy(&turn, &named, agent, node).await;
     }
-    let events = said_to(&file, &group.addresses()[0], "events --since 0 -o json");
+    let events = cli_output_as(&file, &group.addresses()[0], "events --since 0 -o json");
     assert!(!events.contains("node-lost") && events.contains("node-cordoned"));
 }
 
-/// Starts the agent again a day later, and waits until its node speaks with another secret.
+/// Backdates the agent's secret by a day, restarts the agent and waits until it rotates the secret.
 async fn with_another_secret(
     turn: &Turn,
     group: &Group,
@@ -257,7 +255,7 @@ async fn with_another_secret(
     let yesterday = fs::metadata(secret).unwrap().modified().unwrap() - Duration::from_hours(25);
     fs::File::options().write(true).open(secret).unwrap().set_modified(yesterday).unwrap();
     let agent = agent(group, "before", AGENTS);
-    until(&turn.host, "another secret", LIMIT, || async {
+    until(&turn.host, "a rotated secret", LIMIT, || async {
         match fs::read_to_string(secret) {
             Ok(now) if now != first => Ok(()),
             other => Err(format!("{}: {}", other.is_ok(), agent.log_tail())),
@@ -268,12 +266,11 @@ async fn with_another_secret(
     agent
 }
 
-/// Without it a fleet would be lost with the group that is restored from a backup: nodes that joined since have secrets that it
-/// never heard of.
+/// Secrets that were created or rotated after the backup are unknown to the restored group.
 #[tokio::test]
-async fn nodes_come_back_to_a_restored_group_by_themselves() {
+async fn nodes_with_newer_secrets_rejoin_a_restored_group_automatically() {
     let turn = Turn::take().await;
-    let mut group = guarded(&turn).await;
+    let mut group = start_with_tokens(&turn).await;
     let operator = client(&turn, &group, OPERATORS);
     let folder = tempfile::tempdir().unwrap();
     let (admin, file) = (folder.path().join("admin"), folder.path().join("saved"));
@@ -281,7 +278,7 @@ async fn nodes_come_back_to_a_restored_group_by_themselves() {
     let before = agent(&group, "before", AGENTS);
     healthy(&turn, &operator, &before, "before").await;
     let saved =
-        said_to(&admin, &group.addresses()[0], &format!("snapshot save {}", file.display()));
+        cli_output_as(&admin, &group.addresses()[0], &format!("snapshot save {}", file.display()));
     assert!(saved.starts_with("0 "), "{saved}");
     let secret = group.directory().join("before/state/secret");
     let of_the_backup = fs::read_to_string(&secret).unwrap();
@@ -294,7 +291,7 @@ async fn nodes_come_back_to_a_restored_group_by_themselves() {
     let first = group.client_of(0).with_token(&SecretString::from(OPERATORS)).unwrap();
     restore_as(&first, &mut group, &turn.host, &file).await;
     for (agent, node) in [(&before, "before"), (&since, "since")] {
-        until(&turn.host, "a node that is heard", LIMIT, || async {
+        until(&turn.host, "the node to be healthy", LIMIT, || async {
             match status_of(&operator, node).await {
                 Ok(api::HealthStatus::Healthy) => Ok(()),
                 other => Err(format!("{other:?}: {}", agent.log_tail())),
@@ -303,11 +300,11 @@ async fn nodes_come_back_to_a_restored_group_by_themselves() {
         .await
         .unwrap();
         assert_eq!(
-            condemn(&client(&turn, &group, AGENTS), node).await,
+            report_fatal_xid(&client(&turn, &group, AGENTS), node).await,
             Some(Code::PermissionDenied)
         );
     }
-    until(&turn.host, "the secret that the backup knows", LIMIT, || async {
+    until(&turn.host, "the secret from the backup", LIMIT, || async {
         match fs::read_to_string(&secret) {
             Ok(now) if now == of_the_backup => Ok(()),
             other => Err(format!("{}: {}", other.is_ok(), before.log_tail())),
@@ -317,11 +314,11 @@ async fn nodes_come_back_to_a_restored_group_by_themselves() {
     .unwrap();
 }
 
-/// Without it a replica with a new disk, or with old state, would tell agents that their secrets are wrong, and the agents would give them up.
+/// An agent discards a secret that is rejected, so only an up-to-date replica may reject one.
 #[tokio::test]
-async fn a_replica_without_current_state_refuses_no_secret() {
+async fn wiped_or_stale_replica_does_not_reject_node_secrets() {
     let turn = Turn::take().await;
-    let mut group = guarded(&turn).await;
+    let mut group = start_with_tokens(&turn).await;
     for index in 1..group.len() {
         group.kill(index).await.unwrap();
     }
@@ -335,7 +332,7 @@ async fn a_replica_without_current_state_refuses_no_secret() {
         let options = CallOptions::within(Duration::from_secs(1));
         until(&turn.host, "the advice to call another replica", LIMIT, || async {
             let error = client.call::<Heartbeat>(Default::default(), &options).await.err().unwrap();
-            // The replica that kept running notices only after some elections that it is alone.
+            // The surviving replica detects its loss of quorum only after a few election timeouts.
             assert!(replica == 0 || error.code() != Code::Unauthenticated, "{error}");
             error
                 .to_string()

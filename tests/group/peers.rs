@@ -5,9 +5,9 @@ use tokio::process::Command;
 
 use crate::group::{Turn, group, skip};
 
-/// Without it we could speak protocols of our own making on both sides and not notice.
+/// Third-party clients catch protocol mistakes that Navarch's client and server share.
 #[tokio::test]
-async fn foreign_clients_register_at_one_replica_and_read_from_the_others() {
+async fn third_party_clients_register_at_one_replica_and_read_from_others() {
     let python = Path::new("target/peers/bin/python");
     if !python.exists() {
         return skip("grpcio and buf curl against a group; run tests/peers/install.sh first");

@@ -13,16 +13,17 @@ use navarch_proto::api;
 
 use crate::group::{
     LIMIT, Turn, group,
-    workloads::{Workloads, notifier, said},
+    workloads::{Workloads, cli_output, notifier},
 };
 
-/// The original-style file that people are shown.
+/// The example configuration, which uses the Go implementation's format.
 const FILE: &str = "deploy/examples/two-pools.yaml";
 
-/// The pools of [`FILE`] and their minima.
+/// The pools of [`FILE`] and their minimum sizes.
 const MINIMA: [(&str, u32); 2] = [("inference", 3), ("training", 2)];
 
-/// The example with the fake cloud of the group as its provider, and with times short enough to watch.
+/// Returns the example configuration with the group's fake cloud as its provider and with short
+/// intervals.
 fn two_pools() -> FleetFile {
     let text = fs::read_to_string(FILE).unwrap();
     let at = text.find("\nproviders:").expect("the example has providers");
@@ -36,13 +37,14 @@ fn two_pools() -> FleetFile {
     }
 }
 
-/// What is being given back may take its time: a cloud that does not know a machine is not believed at once.
+/// Returns whether the pool is healthy at its minimum size. Terminating machines are ignored,
+/// because confirming that a machine is gone takes time.
 fn settled(pool: &api::PoolInfo) -> bool {
     let sizes = (pool.running, pool.size, pool.healthy_nodes);
     sizes == (pool.min_nodes, pool.min_nodes, pool.min_nodes)
 }
 
-/// Waits until both pools hold their minimum, neither more nor less.
+/// Waits until both pools are at exactly their minimum size.
 async fn wait_for_minima(host: &Host, client: &Client) {
     until(host, "pools at their minimum", LIMIT, || async {
         let options = CallOptions::default();
@@ -69,7 +71,7 @@ pub(crate) async fn running(client: &Client, pool: &str) -> Vec<api::InstanceInf
     answer.unwrap().message.instances
 }
 
-/// Waits until `gone` runs no more and the pools hold their minimum again.
+/// Waits until `gone` is no longer running and the pools are back at their minimum size.
 async fn wait_for_replacement(host: &Host, client: &Client, gone: &api::InstanceInfo) {
     until(host, "the replacement of an instance", LIMIT, || async {
         let instances = running(client, &gone.pool_name).await;
@@ -81,7 +83,7 @@ async fn wait_for_replacement(host: &Host, client: &Client, gone: &api::Instance
     wait_for_minima(host, client).await;
 }
 
-/// Kills the agent of a machine; `machine` says what becomes of the machine itself.
+/// Kills a machine's agent. `machine` is `stays`, `terminates` or `vanishes`.
 pub(crate) async fn kill(host: &Host, group: &Group, instance: &api::InstanceInfo, machine: &str) {
     let path = format!("/v1/admin/instances/{}/kill", instance.provider_ref);
     let body = format!("{{\"machine\": \"{machine}\"}}");
@@ -89,26 +91,26 @@ pub(crate) async fn kill(host: &Host, group: &Group, instance: &api::InstanceInf
     assert_eq!(answer.unwrap().status, 200);
 }
 
-/// What the journal tells of a subject.
-async fn journal(client: &Client, subject: &str) -> Vec<api::FleetEvent> {
+/// Returns the events about a subject.
+async fn events_of(client: &Client, subject: &str) -> Vec<api::FleetEvent> {
     let request = api::ListEventsRequest { subject: subject.to_owned(), ..Default::default() };
     let answer = client.call::<ListEvents>(request, &CallOptions::default()).await;
     answer.unwrap().message.events
 }
 
-/// The journal must say that a controller did `kind` to `subject`, and why.
-async fn assert_told(client: &Client, subject: &str, kind: &str) {
-    let events = journal(client, subject).await;
-    let told = events.iter().find(|event| event.kind == kind);
-    let told = told.unwrap_or_else(|| panic!("no {kind} of {subject}: {events:#?}"));
-    assert!(told.actor.starts_with("controller:"), "{told:?}");
-    assert!(!told.reason.is_empty(), "{told:?}");
-    println!("{kind} of {subject} by {}: {}", told.actor, told.reason);
+/// Asserts that the event log has a `kind` event for `subject`, with a controller as its actor and
+/// a reason.
+async fn assert_event(client: &Client, subject: &str, kind: &str) {
+    let events = events_of(client, subject).await;
+    let found = events.iter().find(|event| event.kind == kind);
+    let found = found.unwrap_or_else(|| panic!("no {kind} of {subject}: {events:#?}"));
+    assert!(found.actor.starts_with("controller:"), "{found:?}");
+    assert!(!found.reason.is_empty(), "{found:?}");
+    println!("{kind} of {subject} by {}: {}", found.actor, found.reason);
 }
 
-/// Without it the main job would be undone: machines that are gone would stay gone.
 #[tokio::test]
-async fn pools_come_to_their_minimum_and_back_to_it() {
+async fn pools_reach_minimum_size_and_replace_lost_or_vanished_machines() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let cloud = Some(vec!["--boot-delay".to_owned(), "200ms".to_owned()]);
@@ -120,46 +122,48 @@ async fn pools_come_to_their_minimum_and_back_to_it() {
     let silenced = running(&client, "training").await.remove(0);
     kill(host, &group, &silenced, "stays").await;
     wait_for_replacement(host, &client, &silenced).await;
-    assert_told(&client, &format!("node/{}", silenced.node_id), "node-lost").await;
+    assert_event(&client, &format!("node/{}", silenced.node_id), "node-lost").await;
     let instance = format!("instance/{}", silenced.instance_id);
-    assert_told(&client, &instance, "instance-terminating").await;
+    assert_event(&client, &instance, "instance-terminating").await;
 
     let vanished = running(&client, "inference").await.remove(0);
     kill(host, &group, &vanished, "vanishes").await;
     wait_for_replacement(host, &client, &vanished).await;
     let instance = format!("instance/{}", vanished.instance_id);
-    let events = journal(&client, &instance).await;
-    let last = events.last().expect("the journal tells of the instance");
+    let events = events_of(&client, &instance).await;
+    let last = events.last().expect("the instance must have events");
     assert!(last.actor.starts_with("controller:") && !last.reason.is_empty(), "{events:#?}");
     println!("{} of {instance} by {}: {}", last.kind, last.actor, last.reason);
-    assert_bought_once(host, &group).await;
+    assert_launched_once(host, &group).await;
 }
 
-/// The orders whose machines the cloud sold and took back; none may have been sold or taken back twice.
-pub(crate) async fn dealings(host: &Host, group: &Group) -> [BTreeSet<String>; 2] {
+/// Returns the idempotency keys of the launched and of the terminated machines. Asserts that
+/// neither happened twice for a key.
+pub(crate) async fn launches_and_terminations(host: &Host, group: &Group) -> [BTreeSet<String>; 2] {
     let address = group.cloud_address();
     let ledger = http::get(host, &address, "/v1/ledger", Duration::from_secs(10));
     let ledger = ledger.await.unwrap().body;
-    let mut dealings = [BTreeSet::new(), BTreeSet::new()];
+    let mut launches_and_terminations = [BTreeSet::new(), BTreeSet::new()];
     for line in ledger.lines().filter(|line| !line.is_empty()) {
         let entry: serde_json::Value = serde_json::from_str(line).unwrap();
-        for (orders, effect) in dealings.iter_mut().zip(["created", "terminated"]) {
+        for (orders, effect) in launches_and_terminations.iter_mut().zip(["created", "terminated"])
+        {
             if entry["effect"] == effect {
                 let key = entry["idempotency_key"].as_str().unwrap().to_owned();
                 assert!(orders.insert(key), "{effect} twice: {line}");
             }
         }
     }
-    dealings
+    launches_and_terminations
 }
 
-/// No machine may have been bought twice for one order.
-async fn assert_bought_once(host: &Host, group: &Group) {
-    let [bought, _] = dealings(host, group).await;
-    assert_eq!(bought.len(), 7, "five machines and two replacements: {bought:?}");
+/// Asserts that each launch request created exactly one machine.
+async fn assert_launched_once(host: &Host, group: &Group) {
+    let [launched, _] = launches_and_terminations(host, group).await;
+    assert_eq!(launched.len(), 7, "five machines and two replacements: {launched:?}");
 }
 
-/// A provider and a pool that stay, and a pool that goes.
+/// A provider and a pool that the test keeps, followed by a pool that it removes.
 const STAYS: &str = "
 providers:
   cloud: {type: http, url: 'http://{cloud}'}
@@ -169,7 +173,7 @@ pools:
 const GOES: &str =
     "  goes: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 3, max_nodes: 4}\n";
 
-/// The pools with the machines that are not known to be gone; those on their way out are marked.
+/// Formats each pool as `name running/occupancy`, with ` retiring` appended if it is being removed.
 async fn occupancies(client: &Client) -> Result<Vec<String>, String> {
     let options = CallOptions::default();
     let answer = client.call::<ListPools>(api::ListPoolsRequest {}, &options).await;
@@ -182,7 +186,7 @@ async fn occupancies(client: &Client) -> Result<Vec<String>, String> {
 }
 
 async fn wait_for_occupancies(host: &Host, client: &Client, wanted: &[&str]) {
-    until(host, "the pools to come to that", LIMIT, || async {
+    until(host, "the expected pool occupancies", LIMIT, || async {
         let is = occupancies(client).await?;
         if is == wanted { Ok(()) } else { Err(format!("{is:?}")) }
     })
@@ -190,10 +194,8 @@ async fn wait_for_occupancies(host: &Host, client: &Client, wanted: &[&str]) {
     .unwrap();
 }
 
-/// Without it a pool that an operator removes would be left half drained by a leader that dies, or leave machines behind
-/// that nobody knows and everybody pays for.
 #[tokio::test]
-async fn a_pool_is_removed_with_its_machines_over_a_change_of_leader() {
+async fn pool_removal_drains_and_terminates_machines_across_failover() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let workloads = Workloads::default();
@@ -217,41 +219,46 @@ async fn a_pool_is_removed_with_its_machines_over_a_change_of_leader() {
     fs::write(&file, text).unwrap();
     let apply = format!("apply -f {}", file.display());
     let addresses = group.addresses().join(",");
-    let refused = said(&addresses, &apply).await;
+    let refused = cli_output(&addresses, &apply).await;
     assert!(refused.starts_with("1 ") && refused.contains("apply with --force"), "{refused}");
-    let shown = said(&addresses, &format!("{apply} --dry-run")).await;
+    let shown = cli_output(&addresses, &format!("{apply} --dry-run")).await;
     assert!(shown.contains("pools.goes: removed, draining 3 machines (needs --force)"), "{shown}");
-    let done = said(&addresses, &format!("{apply} --force")).await;
+    let done = cli_output(&addresses, &format!("{apply} --force")).await;
     assert!(done.starts_with("0 pools.goes: removed, draining 3 machines\n"), "{done}");
-    let again = said(&addresses, &apply).await;
-    assert!(again.contains("the fleet is already as the file says"), "{again}");
-    until(host, "the workload system to hear of the drains", LIMIT, || async {
-        let told = workloads.told("drain");
-        if told.len() == 3 { Ok(()) } else { Err(format!("{told:?}")) }
+    let again = cli_output(&addresses, &apply).await;
+    assert!(again.contains("the fleet already matches the file"), "{again}");
+    until(host, "the workload system to be notified of the drains", LIMIT, || async {
+        let found = workloads.notified("drain");
+        if found.len() == 3 { Ok(()) } else { Err(format!("{found:?}")) }
     })
     .await
     .unwrap();
-    let scale = said(&addresses, "pool scale goes --nodes 1").await;
+    let scale = cli_output(&addresses, "pool scale goes --nodes 1").await;
     assert!(scale.starts_with("1 ") && scale.contains("pool goes is being removed"), "{scale}");
 
-    // One of the three is empty; the leader dies while the others still work.
-    let mut nodes: Vec<String> = workloads.told("drain").into_iter().collect();
+    // One of the three nodes finishes draining, and the leader is killed while the other two still
+    // have work.
+    let mut nodes: Vec<String> = workloads.notified("drain").into_iter().collect();
     workloads.emptied.lock().unwrap().extend(nodes.pop());
     wait_for_occupancies(host, &client, &["goes 2/2 retiring", "stays 1/1"]).await;
     let leader = group.leader(LIMIT).await.unwrap();
     group.kill(leader).await.unwrap();
     let client = group.client().unwrap();
-    let shown = said(&addresses, "pool list").await;
+    let shown = cli_output(&addresses, "pool list").await;
     assert!(shown.contains("being removed, 2 machines left"), "{shown}");
     workloads.emptied.lock().unwrap().extend(nodes);
     wait_for_occupancies(host, &client, &["stays 1/1"]).await;
 
-    let [bought, given_back] = dealings(host, &group).await;
-    assert_eq!((bought.len(), &given_back), (4, &going), "all of the pool's, and nothing else");
-    assert_told(&client, "pool/goes", "pool-removed").await;
-    let told: Vec<_> =
-        journal(&client, "pool/goes").await.into_iter().map(|one| one.kind).collect();
+    let [launched, terminated] = launches_and_terminations(host, &group).await;
+    assert_eq!(
+        (launched.len(), &terminated),
+        (4, &going),
+        "only the removed pool's machines must be terminated"
+    );
+    assert_event(&client, "pool/goes", "pool-removed").await;
+    let found: Vec<_> =
+        events_of(&client, "pool/goes").await.into_iter().map(|one| one.kind).collect();
     let ends = ["pool-retiring", "pool-removed"];
-    assert_eq!(told[told.len() - 2..], ends, "{told:?}");
-    assert!(said(&addresses, "explain pool goes").await.starts_with("3 "));
+    assert_eq!(found[found.len() - 2..], ends, "{found:?}");
+    assert!(cli_output(&addresses, "explain pool goes").await.starts_with("3 "));
 }

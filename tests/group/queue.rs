@@ -31,7 +31,7 @@ async fn pool(client: &Client) -> Result<api::PoolInfo, String> {
     answer.map_err(|error| error.to_string())?.message.pool.ok_or("no pool".to_owned())
 }
 
-/// Waits until that many machines run, for a reason that begins so.
+/// Waits until the pool has `running` machines and its reason starts with `reason`.
 async fn wait_for(host: &Host, client: &Client, running: u32, reason: &str) {
     until(host, reason, LIMIT, || async {
         let pool = pool(client).await?;
@@ -43,13 +43,13 @@ async fn wait_for(host: &Host, client: &Client, running: u32, reason: &str) {
     .unwrap();
 }
 
-/// Reports as a person or a script would, at one replica.
+/// Runs `navarch pool report batch` and returns the exit code followed by the output.
 fn report(group: &Group, arguments: &[&str]) -> String {
     let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
     command.args(["-s", &group.addresses().join(","), "pool", "report", "batch"]).args(arguments);
     let output = command.output().unwrap();
-    let said = [output.stdout, output.stderr].concat();
-    format!("{} {}", output.status.code().unwrap(), String::from_utf8_lossy(&said))
+    let cli_output = [output.stdout, output.stderr].concat();
+    format!("{} {}", output.status.code().unwrap(), String::from_utf8_lossy(&cli_output))
 }
 
 async fn leader(client: &Client, group: &Group) -> usize {
@@ -61,9 +61,8 @@ async fn leader(client: &Client, group: &Group) -> usize {
     (0..group.len()).find(|&index| group.name(index) == name).expect("a replica of the group")
 }
 
-/// Without it a workload system could not size its pool, or would have to report again after each failover.
 #[tokio::test]
-async fn a_pool_follows_the_queue_that_is_reported_of_it() {
+async fn pool_scales_with_reported_queue_depth_across_failover() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"];
@@ -71,19 +70,19 @@ async fn a_pool_follows_the_queue_that_is_reported_of_it() {
     let cloud = Some(vec!["--boot-delay".to_owned(), "200ms".to_owned()]);
     let mut group = Group::start(host, GroupOptions { fleet, cloud, ..group() }).await.unwrap();
     let client = group.client().unwrap();
-    wait_for(host, &client, 0, "no fresh queue depth (pushed: no report that holds)").await;
+    wait_for(host, &client, 0, "no fresh queue depth (pushed: no unexpired report)").await;
 
-    let told = report(&group, &["--pending-jobs", "15", "--queue-depth", "25", "--ttl", "10m"]);
-    assert!(told.starts_with("0 the figures of pool batch hold until "), "{told}");
+    let output = report(&group, &["--pending-jobs", "15", "--queue-depth", "25", "--ttl", "10m"]);
+    assert!(output.starts_with("0 the metrics of pool batch are valid until "), "{output}");
     wait_for(host, &client, 3, "queue depth 25 (pushed ").await;
 
     let first = leader(&client, &group).await;
     group.kill(first).await.unwrap();
-    let told = report(&group, &["--utilization", "50"]);
-    assert!(told.starts_with("0 "), "{told}");
+    let output = report(&group, &["--utilization", "50"]);
+    assert!(output.starts_with("0 "), "{output}");
     wait_for(host, &client, 3, "queue depth 25 (pushed ").await;
-    let told = report(&group, &["--queue-depth", "1000"]);
-    assert!(told.starts_with("0 "), "{told}");
+    let output = report(&group, &["--queue-depth", "1000"]);
+    assert!(output.starts_with("0 "), "{output}");
     wait_for(host, &client, 5, "queue depth 1000 (pushed ").await;
 
     for (arguments, expected) in [
@@ -92,9 +91,9 @@ async fn a_pool_follows_the_queue_that_is_reported_of_it() {
         (["--utilization", "NaN"], "utilization is NaN;"),
         (["--queue-depth", "0"], ""),
     ] {
-        let told = report(&group, &arguments);
-        assert!(told.contains(expected), "{told}");
-        assert_eq!(told.starts_with("0 "), expected.is_empty(), "{told}");
+        let output = report(&group, &arguments);
+        assert!(output.contains(expected), "{output}");
+        assert_eq!(output.starts_with("0 "), expected.is_empty(), "{output}");
     }
     wait_for(host, &client, 0, "queue depth 0 (pushed ").await;
 }

@@ -48,7 +48,7 @@ async fn stopped_former_leader_is_unreachable_in_every_view() {
     let register = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
     group.client().unwrap().call::<RegisterNode>(register, &CallOptions::default()).await.unwrap();
     all_views_show(host, &group, &[0, 1, 2], "one replica may fail").await;
-    page_with(host, group.address(0), "/ui/", "<h1>All is well").await;
+    page_with(host, group.address(0), "/ui/", "<h1>No problems").await;
 
     let down = group.leader(LIMIT).await.unwrap();
     let running = all_but(3, &[down]);
@@ -56,8 +56,8 @@ async fn stopped_former_leader_is_unreachable_in_every_view() {
     let line = format!("{} is unreachable; no further replica may fail", group.name(down));
     all_views_show(host, &group, &running, &line).await;
     let address = group.address(running[0]);
-    assert!(!get(address, "/ui/").await.contains("All is well"));
-    assert!(!get(address, "/ui/replicas").await.contains("The group works"));
+    assert!(!get(address, "/ui/").await.contains("No problems"));
+    assert!(!get(address, "/ui/replicas").await.contains("The group is healthy"));
     let reported = until(host, "the JSON and the metrics", LIMIT, || async {
         let leader = group.leader(LIMIT).await.map_err(|error| error.to_string())?;
         let address = group.address(leader);
@@ -73,7 +73,8 @@ async fn stopped_former_leader_is_unreachable_in_every_view() {
     });
     reported.await.unwrap();
 
-    // After this restart, the leader has never had contact with a leader or with that replica.
+    // After this restart, the new leader has had no contact with the stopped replica or with an
+    // earlier leader.
     for &index in &running {
         group.kill(index).await.unwrap();
     }
@@ -90,7 +91,7 @@ async fn stopped_former_leader_is_unreachable_in_every_view() {
 }
 
 #[tokio::test]
-async fn frozen_and_stopped_voters_count_and_a_learner_does_not() {
+async fn redundancy_counts_frozen_and_stopped_voters_but_ignores_learners() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, GroupOptions { replicas: 5, ..group() }).await.unwrap();
@@ -145,7 +146,8 @@ async fn time_without_a_leader_starts_when_the_leader_loses_its_majority() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();
-    // The time for which the replica has led must be long enough to show in whole seconds.
+    // The replica must lead long enough that counting its time as leader would change the displayed
+    // seconds.
     host.clock.sleep(std::time::Duration::from_secs(3)).await;
     let leader = group.leader(LIMIT).await.unwrap();
     let killed_at = host.clock.now();

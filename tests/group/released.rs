@@ -4,9 +4,8 @@ use tokio::process::Command;
 
 use crate::group::{Turn, skip};
 
-/// Without it an upgrade could lose what was stored, or refuse what people wrote for an earlier release.
 #[tokio::test]
-async fn what_releases_stored_and_offered_goes_on_working() {
+async fn data_and_interfaces_of_earlier_releases_still_work() {
     let _turn = Turn::take().await;
     let check = Command::new("python3")
         .args(["tests/released/check.py", env!("CARGO_BIN_EXE_navarch")])
@@ -20,7 +19,7 @@ async fn what_releases_stored_and_offered_goes_on_working() {
         }
         other => other.unwrap(),
     };
-    let said = String::from_utf8_lossy(&check.stdout);
+    let cli_output = String::from_utf8_lossy(&check.stdout);
     let errors = String::from_utf8_lossy(&check.stderr);
-    assert!(check.status.success(), "{said}{errors}");
+    assert!(check.status.success(), "{cli_output}{errors}");
 }

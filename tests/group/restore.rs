@@ -15,10 +15,11 @@ use tokio::process::Command;
 
 use crate::group::{LIMIT, Turn, group};
 
-/// The pools of [`fleet`] and their minima.
+/// The pools of [`fleet`] and their minimum sizes.
 const MINIMA: [(&str, u32); 2] = [("a", 2), ("b", 1)];
 
-/// Two pools without an autoscaler at the fake cloud of the group, with times short enough to watch.
+/// Returns a configuration with two pools at the group's fake cloud, with short intervals and no
+/// autoscaler.
 fn fleet() -> FleetFile {
     let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s", "health_check_interval: 2s"];
     let sections = "
@@ -48,7 +49,8 @@ async fn scale(client: &Client, pool: &str, nodes: u32) {
     call::<ScalePool>(client, request).await.unwrap();
 }
 
-/// Waits until the pools run so many machines, and no other record has one.
+/// Waits until the pools have the wanted numbers of running machines and no machines in other
+/// states.
 async fn wait_for(host: &Host, client: &Client, wanted: [(&str, u32); 2]) {
     until(host, "the pools' sizes", LIMIT, || async {
         let pools = status(client).await?.pools;
@@ -60,7 +62,7 @@ async fn wait_for(host: &Host, client: &Client, wanted: [(&str, u32); 2]) {
     .unwrap();
 }
 
-/// What the cloud's own ledger says was bought and given back, in order.
+/// Returns the launches and terminations in the fake cloud's audit log, in order.
 async fn ledger(host: &Host, group: &Group) -> Vec<(String, String)> {
     let answer = http::get(host, &group.cloud_address(), "/v1/ledger", LIMIT).await.unwrap();
     let lines = answer.body.lines().filter(|line| !line.is_empty());
@@ -72,20 +74,20 @@ async fn ledger(host: &Host, group: &Group) -> Vec<(String, String)> {
         .collect()
 }
 
-/// The machines that the ledger says are paid for.
-async fn paid_for(host: &Host, group: &Group) -> BTreeSet<String> {
+/// Returns the machines that are live according to the fake cloud's audit log.
+async fn live_in_cloud(host: &Host, group: &Group) -> BTreeSet<String> {
     let mut live = BTreeSet::new();
     for (effect, machine) in ledger(host, group).await {
         match effect.as_str() {
-            "created" => assert!(live.insert(machine), "bought twice"),
-            "terminated" => assert!(live.remove(&machine), "given back twice"),
+            "created" => assert!(live.insert(machine), "launched twice"),
+            "terminated" => assert!(live.remove(&machine), "terminated twice"),
             other => panic!("an unknown effect {other}"),
         }
     }
     live
 }
 
-/// The machines that the records say are paid for.
+/// Returns the machines that are live according to the group's instance records.
 async fn recorded(client: &Client) -> BTreeSet<String> {
     let answer = call::<ListInstances>(client, api::ListInstancesRequest::default()).await.unwrap();
     let gone = i32::from(api::InstanceState::Terminated);
@@ -93,7 +95,7 @@ async fn recorded(client: &Client) -> BTreeSet<String> {
     held.map(|one| one.provider_ref).collect()
 }
 
-/// Runs the program; answers its exit code and what it printed, stdout first.
+/// Runs the CLI and returns its exit code, stdout and stderr.
 async fn navarch(group: &Group, arguments: &[&str]) -> (i32, String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_navarch"))
         .args(["--server", &group.addresses().join(",")])
@@ -107,35 +109,40 @@ async fn navarch(group: &Group, arguments: &[&str]) -> (i32, String, String) {
 }
 
 fn assert_ends(ended: &(i32, String, String), code: i32, part: &str) {
-    let said = format!("{}{}", ended.1, ended.2);
-    assert!(ended.0 == code && said.contains(part), "code {code}, {part:?}: {ended:?}");
+    let cli_output = format!("{}{}", ended.1, ended.2);
+    assert!(ended.0 == code && cli_output.contains(part), "code {code}, {part:?}: {ended:?}");
 }
 
-/// Files that must not pass for a snapshot, each with a code of its own.
-async fn assert_bad_files_are_told(group: &Group, good: &Path) {
+/// Asserts that `snapshot inspect` rejects corrupt, truncated, unrelated and missing files with the
+/// right exit codes.
+async fn assert_bad_files_are_rejected(group: &Group, good: &Path) {
     let bad = good.with_extension("bad");
     let path = bad.to_str().unwrap();
     let mut bytes = fs::read(good).unwrap();
-    let place = bytes.len() - 20;
-    bytes[place] ^= 0x04;
+    let offset = bytes.len() - 20;
+    bytes[offset] ^= 0x04;
     fs::write(&bad, &bytes).unwrap();
     let inspected = navarch(group, &["snapshot", "inspect", path]).await;
     assert_ends(&inspected, 1, "does not match its BLAKE3 hash");
-    fs::write(&bad, &bytes[..place]).unwrap();
+    fs::write(&bad, &bytes[..offset]).unwrap();
     assert_ends(&navarch(group, &["snapshot", "inspect", path]).await, 1, "damaged");
     fs::write(&bad, "kind: Deployment\n").unwrap();
-    assert_ends(&navarch(group, &["snapshot", "inspect", path]).await, 2, "is no snapshot");
+    assert_ends(
+        &navarch(group, &["snapshot", "inspect", path]).await,
+        2,
+        "is not a Navarch snapshot",
+    );
     fs::remove_file(&bad).unwrap();
     assert_ends(&navarch(group, &["snapshot", "inspect", path]).await, 3, "cannot read");
 }
 
-/// Saves a snapshot of the group and looks at it: its path.
+/// Saves and inspects a snapshot of the group, and returns its path.
 async fn save(group: &Group) -> std::path::PathBuf {
     let path = group.directory().join("fleet.snapshot");
     let file = path.to_str().unwrap();
     let saved = navarch(group, &["snapshot", "save", file]).await;
     assert_ends(&saved, 0, "3 nodes, 3 instances, 2 pools");
-    assert_ends(&navarch(group, &["snapshot", "save", file]).await, 1, "exists already");
+    assert_ends(&navarch(group, &["snapshot", "save", file]).await, 1, "already exists");
     let again = navarch(group, &["snapshot", "save", file, "--force", "--stale"]).await;
     assert_ends(&again, 0, "saved");
     let inspected = navarch(group, &["snapshot", "inspect", file, "-o", "json"]).await;
@@ -145,24 +152,24 @@ async fn save(group: &Group) -> std::path::PathBuf {
     assert_eq!(value["instances_by_state"]["INSTANCE_STATE_RUNNING"], 3, "{value}");
     assert_eq!(value["pools"][0]["target"], 2, "{value}");
     assert_ends(&navarch(group, &["snapshot", "inspect", file]).await, 0, "LogTime:");
-    assert_bad_files_are_told(group, &path).await;
+    assert_bad_files_are_rejected(group, &path).await;
     path
 }
 
-/// Restores `file` as replica 0, and takes the others up again.
+/// Restores `file` on replica 0 and adds the other replicas back.
 pub(crate) async fn restore(group: &mut Group, host: &Host, file: &Path) {
     let client = group.client_of(0);
     restore_as(&client, group, host, file).await;
 }
 
-/// The same in a group whose replica 0 has to be called by `client`.
+/// Like `restore`, but calls replica 0 through `client`.
 pub(crate) async fn restore_as(client: &Client, group: &mut Group, host: &Host, file: &Path) {
     let config = group.directory().join("r1.yaml").display().to_string();
     let arguments = ["snapshot", "restore", file.to_str().unwrap(), "--config", &config];
     let taken = [&arguments[..], &["--yes-take-over"]].concat();
     let elsewhere = group.directory().join("elsewhere").display().to_string();
     let early = [&taken[..], &["--data-dir", &elsewhere]].concat();
-    assert_ends(&navarch(group, &early).await, 1, "replicas answer: r1 at");
+    assert_ends(&navarch(group, &early).await, 1, "replicas are still running: r1 at");
     for index in 0..group.len() {
         group.terminate(index).await.unwrap();
     }
@@ -171,7 +178,7 @@ pub(crate) async fn restore_as(client: &Client, group: &mut Group, host: &Host, 
         group.wipe(index).unwrap();
     }
     assert_ends(&navarch(group, &arguments).await, 2, "--yes-take-over");
-    assert_ends(&navarch(group, &taken).await, 0, "begins with replica r1");
+    assert_ends(&navarch(group, &taken).await, 0, "with replica r1 in");
     for index in 0..group.len() {
         group.start_replica(index).unwrap();
     }
@@ -189,8 +196,9 @@ pub(crate) async fn restore_as(client: &Client, group: &mut Group, host: &Host, 
     }
 }
 
-/// Waits until controllers have had a pass since `at` and have stood still in it.
-async fn wait_for_standstill(host: &Host, client: &Client, at: prost_types::Timestamp) {
+/// Waits until every fleet-changing controller has finished a pass after `at` and reported that it
+/// is paused in adopt mode.
+async fn wait_for_paused_controllers(host: &Host, client: &Client, at: prost_types::Timestamp) {
     const MOVERS: [&str; 8] = [
         "autoscaler",
         "lost-nodes",
@@ -201,25 +209,26 @@ async fn wait_for_standstill(host: &Host, client: &Client, at: prost_types::Time
         "stale-instances",
         "terminator",
     ];
-    until(host, "passes that do nothing", LIMIT, || async {
+    until(host, "controllers to report adopt mode", LIMIT, || async {
         let reports = status(client).await?.controllers;
-        let stood = |name: &&str| {
+        let is_paused = |name: &&str| {
             reports.iter().any(|one| {
                 let since = one
                     .finished_at
                     .is_some_and(|ended| (ended.seconds, ended.nanos) > (at.seconds, at.nanos));
-                one.controller == **name && since && one.summary.starts_with("stands still")
+                one.controller == **name
+                    && since
+                    && one.summary.starts_with("paused: the fleet is in adopt mode")
             })
         };
-        if MOVERS.iter().all(stood) { Ok(()) } else { Err(format!("{reports:#?}")) }
+        if MOVERS.iter().all(is_paused) { Ok(()) } else { Err(format!("{reports:#?}")) }
     })
     .await
     .unwrap();
 }
 
-/// Without it a restored fleet would give back what it forgot, buy it again, or pay for it for ever.
 #[tokio::test]
-async fn a_restored_fleet_takes_up_what_it_does_not_know() {
+async fn restored_fleet_adopts_machines_launched_after_the_snapshot() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let cloud = Some(vec!["--boot-delay".to_owned(), "200ms".to_owned()]);
@@ -231,8 +240,8 @@ async fn a_restored_fleet_takes_up_what_it_does_not_know() {
     let file = save(&group).await;
     scale(&client, "a", 4).await;
     wait_for(host, &client, [("a", 4), ("b", 1)]).await;
-    let bought = ledger(host, &group).await;
-    let old_group = group.standing(0).await.unwrap().cluster_id;
+    let launched = ledger(host, &group).await;
+    let old_group = group.view(0).await.unwrap().cluster_id;
 
     restore(&mut group, host, &file).await;
     let client = group.client().unwrap();
@@ -245,16 +254,31 @@ async fn a_restored_fleet_takes_up_what_it_does_not_know() {
     .await
     .unwrap();
     let now = status(&client).await.unwrap();
-    assert_eq!(now.cluster_id, before.cluster_id, "the machines' label stays");
-    assert_ne!(group.standing(0).await.unwrap().cluster_id, old_group, "the group is another");
-    let beat = api::HeartbeatRequest { node_id: "old-agent".to_owned(), ..Default::default() };
-    assert!(call::<Heartbeat>(&client, beat).await.unwrap_err().contains("not registered"));
+    assert_eq!(
+        now.cluster_id, before.cluster_id,
+        "the cluster label of the machines must not change"
+    );
+    assert_ne!(
+        group.view(0).await.unwrap().cluster_id,
+        old_group,
+        "the restored group must have a new ID"
+    );
+    let heartbeat = api::HeartbeatRequest { node_id: "old-agent".to_owned(), ..Default::default() };
+    assert!(call::<Heartbeat>(&client, heartbeat).await.unwrap_err().contains("not registered"));
     scale(&client, "b", 2).await;
     let at = status(&client).await.unwrap().log_time.unwrap();
-    wait_for_standstill(host, &client, at).await;
-    assert_eq!(ledger(host, &group).await, bought, "bought or given back in adopt mode");
+    wait_for_paused_controllers(host, &client, at).await;
+    assert_eq!(
+        ledger(host, &group).await,
+        launched,
+        "a machine was launched or terminated in adopt mode"
+    );
     let shown = navarch(&group, &["status"]).await;
-    assert_ends(&shown, 0, "2 machines adopted; 1 agents beat unregistered (old-agent)");
+    assert_ends(
+        &shown,
+        0,
+        "2 machines adopted; 1 unregistered agents are sending heartbeats (old-agent)",
+    );
 
     let forecast = navarch(&group, &["snapshot", "end-adoption", "--dry-run", "-o", "json"]).await;
     assert_ends(&forecast, 0, "to_buy");
@@ -268,7 +292,7 @@ async fn a_restored_fleet_takes_up_what_it_does_not_know() {
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
     assert_ends(&ended, 0, "adopt mode has ended");
     wait_for(host, &client, [("a", 2), ("b", 2)]).await;
-    assert_eq!(paid_for(host, &group).await, recorded(&client).await, "ledger = records");
+    assert_eq!(live_in_cloud(host, &group).await, recorded(&client).await, "ledger = records");
     assert!(status(&client).await.unwrap().adopt_mode.is_none());
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
     assert_ends(&ended, 1, "not in adopt mode");

@@ -1,16 +1,17 @@
 use std::path::PathBuf;
 
 use navarch_chaos::{
-    faults::Powerless,
+    faults::PowerLossTarget,
     record::Injection,
     runs::{self, PowerLossOptions},
-    scenario::{Means, Performance, Scenario, perform},
+    scenario::{Scenario, ScenarioRun, SuiteContext, perform},
     shim::Shim,
 };
 
 use crate::group::{Turn, group, skip};
 
-/// Two of the cheap ones: a leader that clients still reach among a minority, and a disk that fails.
+/// A short scenario with two faults: a leader that clients can reach is partitioned into a
+/// minority, and a leader's `fsync` fails.
 const SHORT: &str = "
 name: short
 for: 9s
@@ -20,17 +21,15 @@ steps:
   - {at: 6s, fault: fsync-error-leader, for: 1s}
 ";
 
-/// Without it a leader without a majority could answer, a replica go on after its disk failed, or a scenario pass in
-/// which nothing took place.
 #[tokio::test]
-async fn a_leader_in_a_minority_and_a_failed_sync_break_nothing() {
+async fn invariants_hold_with_leader_in_minority_and_fsync_error() {
     let shim = Shim::build().await.unwrap();
     let turn = Turn::take().await;
     let without_shim = shim.is_err();
-    let means = Means { group: group(), other_program: None, shim };
+    let means = SuiteContext { group: group(), other_program: None, shim };
     let scenario = Scenario::parse(SHORT).unwrap();
     let performance = perform(&turn.host, &means, &scenario, 1).await.unwrap();
-    let Performance { faults, violations, invariants, load, .. } = &performance;
+    let ScenarioRun { faults, violations, invariants, load, .. } = &performance;
     assert!(violations.is_empty(), "{violations:#?}");
     let injected = |name: &str| {
         let found = faults.iter().find(|fault| fault.fault == name).unwrap();
@@ -43,13 +42,12 @@ async fn a_leader_in_a_minority_and_a_failed_sync_break_nothing() {
 }
 
 fn power_loss(rounds: usize, pretend_unsynced: bool) -> PowerLossOptions {
-    let (victims, record): (_, Option<PathBuf>) = (Powerless::All, None);
+    let (victims, record): (_, Option<PathBuf>) = (PowerLossTarget::All, None);
     PowerLossOptions { victims, rounds, clients: 4, seed: 3, pretend_unsynced, record }
 }
 
-/// Without it a power cut of a whole site could take what was acknowledged, or leave replicas that refuse to start.
 #[tokio::test]
-async fn nothing_acknowledged_is_lost_when_all_lose_power() {
+async fn acknowledged_writes_survive_power_loss_on_all_replicas() {
     let turn = Turn::take().await;
     let report = match runs::power_loss(&turn.host, group(), power_loss(4, false)).await.unwrap() {
         Ok(report) => report,
@@ -60,14 +58,14 @@ async fn nothing_acknowledged_is_lost_when_all_lose_power() {
     assert!(report.damage.unsynced > 0 && report.damage.lost > 0, "{:?}", report.damage);
 }
 
-/// Without it the run could pass whatever a disk loses.
+/// This is the negative control that shows that the power loss test can fail.
 #[tokio::test]
-async fn disks_that_lie_are_found_out() {
+async fn power_loss_run_detects_disks_that_ignore_fsync() {
     let turn = Turn::take().await;
     let report = match runs::power_loss(&turn.host, group(), power_loss(2, true)).await.unwrap() {
         Ok(report) => report,
         Err(why) => return skip(&why),
     };
-    let lost = report.violations.iter().any(|told| told.contains("lost"));
+    let lost = report.violations.iter().any(|violation| violation.contains("lost"));
     assert!(lost, "{:#?}", report.violations);
 }

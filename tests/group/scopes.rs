@@ -1,4 +1,5 @@
-//! People who have one pool, in a fleet whose other pool and all that is in it bear an odd name.
+//! Tests of tokens that are scoped to one pool. Everything in the other pool has a distinctive
+//! name, so that leaks are easy to detect.
 
 use std::{
     fs,
@@ -16,14 +17,15 @@ use navarch_proto::DESCRIPTORS;
 use prost_reflect::DescriptorPool;
 use reqwest::Client;
 
-use crate::group::{LIMIT, Turn, group, people::said_to, workloads::said};
+use crate::group::{LIMIT, Turn, group, roles::cli_output_as, workloads::cli_output};
 
-/// In each name of the foreign pool.
+/// The marker that appears in every name in the other pool.
 const ODD: &str = "okapi";
-/// Nothing is called so.
+/// A name that does not exist in the fleet.
 const UNKNOWN: &str = "zorro";
 
-/// A group with the pools `lab` and `okapi`, a machine in each, and its tokens in a folder.
+/// Starts a group with the pools `lab` and `okapi`, each with one machine. Also returns a directory
+/// for token files.
 async fn fleet(turn: &Turn) -> (Group, tempfile::TempDir) {
     let pool = |name: &str| {
         format!(
@@ -44,8 +46,8 @@ async fn fleet(turn: &Turn) -> (Group, tempfile::TempDir) {
     let group = Group::start(&turn.host, options).await.unwrap();
     let servers = group.addresses().join(",");
     until(&turn.host, "a node in each pool", LIMIT, || async {
-        let list = said(&servers, "pool list -o wide").await;
-        let nodes = said(&servers, "list").await;
+        let list = cli_output(&servers, "pool list -o wide").await;
+        let nodes = cli_output(&servers, "list").await;
         let ready = nodes.matches("active").count() >= 2;
         if ready { Ok(()) } else { Err(format!("{list}{nodes}")) }
     })
@@ -55,7 +57,7 @@ async fn fleet(turn: &Turn) -> (Group, tempfile::TempDir) {
 }
 
 fn client() -> Client {
-    // Whichever test comes first installs it; nothing here is encrypted.
+    // `reqwest` needs a crypto provider even without TLS. Only the first call installs it.
     let _ = rustls::crypto::ring::default_provider().install_default();
     Client::new()
 }
@@ -64,8 +66,14 @@ fn secret(file: &Path) -> String {
     fs::read_to_string(file).unwrap().trim().to_owned()
 }
 
-/// What a replica answers to a Connect call: the code and the body.
-async fn ask(http: &Client, server: &str, token: &str, path: &str, body: &str) -> (u16, String) {
+/// Makes a Connect call and returns the HTTP status and body.
+async fn connect_call(
+    http: &Client,
+    server: &str,
+    token: &str,
+    path: &str,
+    body: &str,
+) -> (u16, String) {
     let request = http
         .post(format!("http://{server}{path}"))
         .bearer_auth(token)
@@ -75,7 +83,7 @@ async fn ask(http: &Client, server: &str, token: &str, path: &str, body: &str) -
     (answer.status().as_u16(), answer.text().await.unwrap())
 }
 
-/// Requests that name something by every field that names anything.
+/// Returns request bodies that put `id` into each identifier field.
 fn requests(id: &str) -> Vec<String> {
     let fields = ["nodeId", "instanceId", "name", "pool", "gpu", "uuid", "commandId"];
     let named = fields.map(|field| format!("{{\"{field}\": \"{id}\"}}"));
@@ -88,21 +96,20 @@ fn requests(id: &str) -> Vec<String> {
     named.into_iter().chain(subjects).collect()
 }
 
-/// Without it somebody who has one pool could see, count or change what is in another, or learn by an error that it is there.
 #[tokio::test]
-async fn other_pools_are_not_there_for_whoever_has_one() {
+async fn pool_scoped_token_cannot_distinguish_other_pools_from_missing_ones() {
     let turn = Turn::take().await;
     let (group, folder) = fleet(&turn).await;
     let servers = group.addresses();
     let file = folder.path().join("bo");
     let made = format!("token create bo --role operator --pool lab --out {}", file.display());
-    assert!(said(&servers[0], &made).await.starts_with("0 "));
+    assert!(cli_output(&servers[0], &made).await.starts_with("0 "));
     let token = secret(&file);
-    let list = said_to(&file, &servers[0], "list -o name");
+    let list = cli_output_as(&file, &servers[0], "list -o name");
     assert_eq!(list.lines().count(), 1, "{list}");
-    assert!(said_to(&file, &servers[1], "pool scale lab --nodes 1").starts_with("0 "));
+    assert!(cli_output_as(&file, &servers[1], "pool scale lab --nodes 1").starts_with("0 "));
 
-    let foreign = said(&servers[0], &format!("instance list --pool {ODD} -o json")).await;
+    let foreign = cli_output(&servers[0], &format!("instance list --pool {ODD} -o json")).await;
     let foreign: serde_json::Value =
         serde_json::from_str(foreign.trim_start_matches("0 ")).unwrap();
     let foreign = &foreign[0];
@@ -115,46 +122,49 @@ async fn other_pools_are_not_there_for_whoever_has_one() {
     let plain = |text: &str| {
         names.iter().chain(&[UNKNOWN]).fold(text.to_owned(), |text, name| text.replace(name, "X"))
     };
-    let mut asked = 0;
+    let mut calls = 0;
     for method in methods.flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         if method.is_server_streaming() {
             continue;
         }
-        let server = &servers[asked % 3];
-        let (_, told) = ask(&http, server, &token, &path, "{}").await;
-        assert!(names.iter().all(|name| !told.contains(name)), "{path}: {told}");
+        let server = &servers[calls % 3];
+        let (_, response) = connect_call(&http, server, &token, &path, "{}").await;
+        assert!(names.iter().all(|name| !response.contains(name)), "{path}: {response}");
         for name in &names {
             for (body, strange) in requests(name).iter().zip(requests(UNKNOWN)) {
-                let (code, told) = ask(&http, server, &token, &path, body).await;
-                let (same, as_told) = ask(&http, server, &token, &path, &strange).await;
-                // What is answered may have its own pool in any order.
+                let (code, response) = connect_call(&http, server, &token, &path, body).await;
+                let (same, unknown_response) =
+                    connect_call(&http, server, &token, &path, &strange).await;
+                // Successful responses are only checked for leaks, because their order may vary.
                 match code {
-                    200 => assert!(names.iter().all(|name| !told.contains(name)), "{path}: {told}"),
-                    _ => assert_eq!(plain(&told), plain(&as_told), "{path} {body}"),
+                    200 => assert!(
+                        names.iter().all(|name| !response.contains(name)),
+                        "{path}: {response}"
+                    ),
+                    _ => assert_eq!(plain(&response), plain(&unknown_response), "{path} {body}"),
                 }
-                assert_eq!(code, same, "{path} {body}: {told}");
-                asked += 1;
+                assert_eq!(code, same, "{path} {body}: {response}");
+                calls += 1;
             }
         }
     }
-    assert!(asked > 1_000, "{asked}");
+    assert!(calls > 1_000, "{calls}");
 }
 
-/// Without it a dismissed person would go on reading for as long as a connection lasts, or `/metrics` tell strangers of the fleet.
 #[tokio::test]
-async fn a_watch_ends_with_its_token_and_metrics_may_need_one() {
+async fn revoking_a_token_ends_its_watch_and_metrics_can_require_a_token() {
     let turn = Turn::take().await;
     let mut options = group();
     options.fleet.server.extend(["metrics: token", "require_token: true"].map(str::to_owned));
     let group = Group::start(&turn.host, options).await.unwrap();
     let (servers, folder) = (group.addresses(), tempfile::tempdir().unwrap());
-    let refused = said(&servers[0], "status").await;
-    assert!(refused.starts_with("6 ") && refused.contains("without a token"), "{refused}");
+    let refused = cli_output(&servers[0], "status").await;
+    assert!(refused.starts_with("6 ") && refused.contains("requires a token"), "{refused}");
     let admin = group.data_dir(0).join("admin.token");
     let file = folder.path().join("vic");
     let made = format!("token create vic --role viewer --out {}", file.display());
-    let made = said_to(&admin, &servers[0], &made);
+    let made = cli_output_as(&admin, &servers[0], &made);
     assert!(made.starts_with("0 "), "{made}");
 
     let metrics = |token: String| {
@@ -171,26 +181,27 @@ async fn a_watch_ends_with_its_token_and_metrics_may_need_one() {
         .spawn()
         .unwrap();
     turn.host.clock.sleep(Duration::from_secs(1)).await;
-    assert!(watch.try_wait().unwrap().is_none(), "it watches");
-    assert!(said_to(&admin, &servers[0], "token revoke vic").starts_with("0 "));
+    assert!(watch.try_wait().unwrap().is_none(), "the watch must still be running");
+    assert!(cli_output_as(&admin, &servers[0], "token revoke vic").starts_with("0 "));
     until(&turn.host, "the end of the watch", LIMIT, || {
-        let ended = watch.try_wait().unwrap().ok_or_else(|| "it goes on".to_owned());
+        let ended =
+            watch.try_wait().unwrap().ok_or_else(|| "the watch is still running".to_owned());
         async { ended }
     })
     .await
     .unwrap();
-    let mut told = String::new();
-    watch.stderr.take().unwrap().read_to_string(&mut told).unwrap();
-    assert!(told.contains("revoked"), "{told}");
-    let audit = said_to(&admin, &servers[0], "audit -o wide");
+    let mut response = String::new();
+    watch.stderr.take().unwrap().read_to_string(&mut response).unwrap();
+    assert!(response.contains("revoked"), "{response}");
+    let audit = cli_output_as(&admin, &servers[0], "audit -o wide");
     for expected in ["local:r1", "token-created", "token-revoked", "127.0.0.1"] {
         assert!(audit.contains(expected), "{expected}: {audit}");
     }
 }
 
-/// Without it a stranger's page, whose name is made to point at a replica, could scale pools from the browser of whoever looks at it.
+/// The `Host` check protects against DNS rebinding.
 #[tokio::test]
-async fn a_page_of_a_stranger_cannot_call_without_a_token() {
+async fn unauthenticated_browser_call_with_unknown_host_is_forbidden() {
     let turn = Turn::take().await;
     let group = Group::start(&turn.host, group()).await.unwrap();
     let address = group.address(0);
@@ -208,5 +219,9 @@ async fn a_page_of_a_stranger_cannot_call_without_a_token() {
     assert_eq!(call("pictures.example:50051", browser).await, 403);
     assert_eq!(call(address, browser).await, 200);
     assert_eq!(call("localhost:50051", browser).await, 200);
-    assert_eq!(call("navarch.example:50051", "connect-go/1.18").await, 200, "no browser");
+    assert_eq!(
+        call("navarch.example:50051", "connect-go/1.18").await,
+        200,
+        "the check must not apply to other clients"
+    );
 }

@@ -4,10 +4,9 @@ use navarch_chaos::{proc::CloudApi, report::Report as _, runs};
 
 use crate::group::{Turn, group};
 
-/// Without it a leader that dies between an intent, a call and its result could leave a machine that nobody tracks, or
-/// have it bought twice. `navarch-chaos steps` is the long form.
+/// `navarch-chaos steps` is the longer version of this test.
 #[tokio::test]
-async fn leaders_die_in_the_middle_of_their_work() {
+async fn leader_crash_mid_operation_neither_leaks_nor_duplicates_machines() {
     let turn = Turn::take().await;
     let options = runs::StepsOptions {
         points: Some(8),

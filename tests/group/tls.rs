@@ -13,10 +13,8 @@ use navarch_proto::api;
 
 use crate::group::{LIMIT, Turn, group};
 
-/// Without it nobody could keep tokens from those who listen on the way, or a group with certificates would
-/// answer at its leader only.
 #[tokio::test]
-async fn a_group_whose_public_ports_speak_tls() {
+async fn all_replicas_serve_reads_and_writes_over_tls() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let directory = tempfile::tempdir().unwrap();
@@ -26,9 +24,9 @@ async fn a_group_whose_public_ports_speak_tls() {
     for index in 0..group.len() {
         group.start_replica(index).unwrap();
     }
-    let authority = certificates.join("ca.pem");
+    let ca = certificates.join("ca.pem");
     let clients: Vec<_> =
-        (0..group.len()).map(|index| client(host, group.address(index), &authority)).collect();
+        (0..group.len()).map(|index| client(host, group.address(index), &ca)).collect();
     for (index, client) in clients.iter().enumerate() {
         group.check_running().unwrap();
         let node_id = format!("n{index}");
@@ -52,12 +50,11 @@ async fn a_group_whose_public_ports_speak_tls() {
             assert!(replica.public_address.starts_with("https://127.0.0.1:"), "{replica:?}");
         }
     }
-    strangers_are_told(group.address(0), &authority);
+    assert_cli_tls_hints(group.address(0), &ca);
 }
 
-/// Without it a renewed certificate would wait for a restart, and a broken one would close the port, or go unnoticed until the next.
 #[tokio::test]
-async fn a_changed_certificate_is_read_without_a_restart() {
+async fn changed_certificate_is_reloaded_and_invalid_one_is_reported() {
     let turn = Turn::take().await;
     let directory = tempfile::tempdir().unwrap();
     let [certificates, others] = ["certificates", "others"].map(|name| directory.path().join(name));
@@ -67,29 +64,29 @@ async fn a_changed_certificate_is_read_without_a_restart() {
     let options = GroupOptions { replicas: 1, ..options(directory.path(), &certificates) };
     let mut group = Group::lay_out(&turn.host, options).unwrap();
     group.start_replica(0).unwrap();
-    let status = |authority: &Path| {
+    let status = |ca: &Path| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
         command.args(["status", "--timeout", "5s", "--server", group.address(0), "--ca-file"]);
-        let output = command.arg(authority.join("ca.pem")).output().unwrap();
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8_lossy(&said).into_owned())
+        let output = command.arg(ca.join("ca.pem")).output().unwrap();
+        let cli_output = [output.stdout, output.stderr].concat();
+        (output.status.success(), String::from_utf8_lossy(&cli_output).into_owned())
     };
-    let tells = async |authority: &Path, of_problem: bool| {
+    let reports = async |ca: &Path, of_problem: bool| {
         until(&turn.host, "a status over TLS", LIMIT, || async {
-            let (succeeded, said) = status(authority);
-            let tells = said.contains("server.tls: the changed files cannot be used");
-            if succeeded && tells == of_problem { Ok(()) } else { Err(said) }
+            let (succeeded, cli_output) = status(ca);
+            let reports = cli_output.contains("server.tls: cannot use the changed files");
+            if succeeded && reports == of_problem { Ok(()) } else { Err(cli_output) }
         })
         .await
         .unwrap();
     };
-    tells(&certificates, false).await;
+    reports(&certificates, false).await;
     fs::write(certificates.join("127.0.0.1.pem"), "broken").unwrap();
-    tells(&certificates, true).await;
+    reports(&certificates, true).await;
     for name in ["127.0.0.1.pem", "127.0.0.1-key.pem"] {
         fs::copy(others.join(name), certificates.join(name)).unwrap();
     }
-    tells(&others, false).await;
+    reports(&others, false).await;
 }
 
 fn options(directory: &Path, certificates: &Path) -> GroupOptions {
@@ -103,14 +100,14 @@ fn options(directory: &Path, certificates: &Path) -> GroupOptions {
     options
 }
 
-fn client(host: &Host, address: &str, authority: &Path) -> Client {
+fn client(host: &Host, address: &str, ca: &Path) -> Client {
     let options = ClientOptions::new(host.clock.clone(), Arc::clone(&host.spawner));
-    let options = ClientOptions { ca_file: Some(authority.to_owned()), ..options };
+    let options = ClientOptions { ca_file: Some(ca.to_owned()), ..options };
     Client::new(&[address.to_owned()], options).unwrap()
 }
 
-/// The command line with and without what it needs to trust the replica.
-fn strangers_are_told(address: &str, authority: &Path) {
+/// Checks the CLI's exit codes and hints with and without the options needed to trust the replica.
+fn assert_cli_tls_hints(address: &str, ca: &Path) {
     let run = |address: &str, more: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
         command.args(["list", "--timeout", "5s", "--server", address]).args(more);
@@ -119,8 +116,8 @@ fn strangers_are_told(address: &str, authority: &Path) {
         (output.status.code(), errors)
     };
     let url = format!("https://{address}");
-    let authority = authority.display().to_string();
-    let (code, errors) = run(address, &["--ca-file", &authority]);
+    let ca = ca.display().to_string();
+    let (code, errors) = run(address, &["--ca-file", &ca]);
     assert_eq!(code, Some(0), "{errors}");
     let (code, errors) = run(&url, &["--insecure"]);
     assert_eq!(code, Some(0), "{errors}");

@@ -80,7 +80,7 @@ async fn form_without_an_action_changes_nothing() {
         assert!(default.contains(r#"formmethod="dialog""#), "{default}");
     }
     let (code, page) = post(&follower, "do=uncordon").await;
-    assert!(code == 200 && page.contains("It takes work."), "{code}: {page}");
+    assert!(code == 200 && page.contains("The node accepts work."), "{code}: {page}");
     assert!(!page.contains("was cleared"), "{page}");
 }
 
@@ -88,7 +88,7 @@ async fn form_without_an_action_changes_nothing() {
 async fn uncordon_needs_a_confirmation_of_every_active_fault() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
-    // The fault appears after the page with the button was drawn.
+    // The fault appears after the page with the uncordon button was rendered.
     assert_eq!(post(&follower, "do=cordon").await.0, 200);
     report_xid(&client, 79).await;
     let (code, first) = post(&follower, "do=uncordon").await;

@@ -11,7 +11,7 @@ use crate::group::{LIMIT, Turn, group};
 
 const SERVICE: &str = "navarch.ControlPlaneService";
 
-/// A request, and what must come of it.
+/// A request and its expected error response.
 struct Case {
     what: &'static str,
     method: Method,
@@ -19,7 +19,7 @@ struct Case {
     content_type: &'static str,
     body: Value,
     status: u16,
-    /// The error's code; none where HTTP itself refuses.
+    /// The expected Connect error code, or `None` if the request is rejected at the HTTP level.
     code: Option<&'static str>,
 }
 
@@ -49,10 +49,10 @@ fn cases() -> Vec<Case> {
         case("RegisterNode", json!({"nodeId": "bell\u{7}"}), 400, "invalid_argument"),
         case("RegisterNode", json!({"nodeId": 7}), 400, "invalid_argument"),
         case("IssueCommand", command(0), 400, "invalid_argument"),
-        // Neither cordoned nor unhealthy.
+        // Uncordon fails because the node is neither cordoned nor unhealthy.
         case("IssueCommand", command(5), 400, "failed_precondition"),
         case("ListNodes", json!({"status": 99}), 400, "invalid_argument"),
-        bare("a method that is none", Method::POST, "NoSuchCall", "application/json", 404),
+        bare("an unknown method", Method::POST, "NoSuchCall", "application/json", 404),
         bare("a write by GET", Method::GET, "RegisterNode", "application/json", 405),
         bare("an unknown content type", Method::POST, "GetNode", "text/plain", 415),
     ]
@@ -82,36 +82,35 @@ async fn within(
     (status, body, clock.now().since(begun))
 }
 
-/// Without it a client could not tell its own mistake from our trouble, or would be told so only by one replica.
 #[tokio::test]
-async fn errors_and_deadlines_are_the_contracts_at_every_replica() {
+async fn every_replica_returns_documented_errors_and_honors_deadlines() {
     let turn = Turn::take().await;
     let mut group = Group::start(&turn.host, group()).await.unwrap();
     let register = api::RegisterNodeRequest { node_id: "wire".to_owned(), ..Default::default() };
     let client = group.client().unwrap();
     client.call::<RegisterNode>(register, &CallOptions::default()).await.unwrap();
-    // Whoever was first in this process has installed one that is as good.
+    // The call fails harmlessly if another test has already installed the crypto provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let http = Client::new();
     for address in group.addresses() {
         for case in cases() {
             let answer = send(&http, &address, &case).await;
-            let told = format!("{address}: {} ({}): {answer:?}", case.call, case.what);
-            assert_eq!(answer.status().as_u16(), case.status, "{told}");
+            let context = format!("{address}: {} ({}): {answer:?}", case.call, case.what);
+            assert_eq!(answer.status().as_u16(), case.status, "{context}");
             if let Some(code) = case.code {
                 let applied = answer.headers().contains_key("navarch-applied-index");
                 let error: Value = answer.json().await.unwrap();
-                assert_eq!(error["code"], code, "{told}: {error}");
+                assert_eq!(error["code"], code, "{context}: {error}");
                 let message = error["message"].as_str().unwrap_or_default();
-                assert_ne!(message, "", "{told}: {error}");
-                // In the words of the first Navarch, which its clients read.
+                assert_ne!(message, "", "{context}: {error}");
+                // Clients of the Go implementation match on this exact message.
                 let words = "node not found: nobody";
                 let names_node = case.body.to_string().contains("nobody");
                 assert_eq!(message.starts_with(words), names_node, "{error}");
-                assert!(applied || code == "invalid_argument", "{told}: no index");
+                assert!(applied || code == "invalid_argument", "{context}: no index");
             }
         }
-        // A poll without work ends shortly before its caller's deadline.
+        // A poll with no commands returns shortly before the caller's deadline.
         let timeout = Duration::from_secs(2);
         let poll = ("PollCommands", json!({"nodeId": "wire"}));
         let (status, body, took) = within((&http, &turn.host.clock), &address, poll, timeout).await;
@@ -119,10 +118,12 @@ async fn errors_and_deadlines_are_the_contracts_at_every_replica() {
         assert!(took >= timeout / 2, "{address} answered after {took:?}");
     }
 
-    // One replica is left: whoever calls it waits as long as the deadline allows, and is told why.
+    // With only one replica left, a call waits until its deadline and then gets an explanatory
+    // error.
     let leader = group.leader(LIMIT).await.unwrap();
     let alone = (leader + 1) % group.len();
-    // The leader goes last. Otherwise the two others could elect this one, and a leader without a quorum gives up early.
+    // The leader is killed last. Otherwise, the survivor could be elected, and a leader without a
+    // quorum fails calls early.
     for other in [(leader + 2) % group.len(), leader] {
         group.kill(other).await.unwrap();
     }
@@ -133,14 +134,15 @@ async fn errors_and_deadlines_are_the_contracts_at_every_replica() {
         let (status, error, took) =
             within((&http, &turn.host.clock), address, register, timeout).await;
         if error["code"] == "deadline_exceeded" {
-            // The leader was still believed in: the call may have reached it.
+            // The replica still assumed that the old leader was alive, so the call may have reached
+            // it.
             assert_eq!(status, 504, "{error}");
             continue;
         }
         assert_eq!((status, &error["code"]), (503, &json!("unavailable")), "{error}");
-        assert!(took >= timeout / 2, "gave up after {took:?}: {error}");
+        assert!(took >= timeout / 2, "failed too early, after {took:?}: {error}");
         let message = error["message"].as_str().unwrap();
-        assert!(message.contains("it was not carried out: retry"), "{error}");
+        assert!(message.contains("it had no effect: retry"), "{error}");
         break;
     }
 }

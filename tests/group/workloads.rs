@@ -26,37 +26,37 @@ use serde_json::{Value, json};
 
 use crate::group::{LIMIT, Turn, group};
 
-/// A workload system: what it was told, and the nodes that it has emptied.
+/// A mock workload system that records its notifications and tracks which nodes are drained.
 #[derive(Clone, Default)]
 pub(crate) struct Workloads {
-    told: Arc<Mutex<Vec<Value>>>,
+    notifications: Arc<Mutex<Vec<Value>>>,
     pub(crate) emptied: Arc<Mutex<BTreeSet<String>>>,
 }
 
 #[derive(Deserialize)]
-struct Asked {
+struct DrainQuery {
     node_id: String,
 }
 
 impl Workloads {
-    /// Serves on a port of its own; its address.
+    /// Starts serving on a free port and returns the address.
     pub(crate) async fn serve(&self) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let router = Router::new()
-            .route("/tell", post(Self::tell))
+            .route("/notify", post(Self::notify))
             .route("/drained", get(Self::drained))
             .with_state(self.clone());
         tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
         address
     }
 
-    /// The node `busy` may not be drained.
-    async fn tell(State(own): State<Self>, headers: HeaderMap, body: Bytes) -> Response {
+    /// Records a notification. Rejects any drain of the node `busy`.
+    async fn notify(State(system): State<Self>, headers: HeaderMap, body: Bytes) -> Response {
         assert_eq!(headers["x-home"], std::env::var("HOME").unwrap());
-        let told: Value = serde_json::from_slice(&body).unwrap();
-        let refused = told["event"] == "drain" && told["node_id"] == "busy";
-        own.told.lock().unwrap().push(told);
+        let notifications: Value = serde_json::from_slice(&body).unwrap();
+        let refused = notifications["event"] == "drain" && notifications["node_id"] == "busy";
+        system.notifications.lock().unwrap().push(notifications);
         if refused {
             let words = Json(json!({"message": "job 7 must not move"}));
             return (StatusCode::FORBIDDEN, words).into_response();
@@ -64,22 +64,23 @@ impl Workloads {
         StatusCode::OK.into_response()
     }
 
-    async fn drained(State(own): State<Self>, Query(asked): Query<Asked>) -> Json<Value> {
-        let drained = own.emptied.lock().unwrap().contains(&asked.node_id);
+    async fn drained(State(system): State<Self>, Query(query): Query<DrainQuery>) -> Json<Value> {
+        let drained = system.emptied.lock().unwrap().contains(&query.node_id);
         Json(json!({"drained": drained, "message": "no job is left"}))
     }
 
-    /// The nodes that an event was told of, each once.
-    pub(crate) fn told(&self, event: &str) -> BTreeSet<String> {
-        let told = self.told.lock().unwrap();
-        let of_kind = told.iter().filter(|one| one["event"] == event);
+    /// Returns the nodes for which a notification of the given type was received.
+    pub(crate) fn notified(&self, event: &str) -> BTreeSet<String> {
+        let notifications = self.notifications.lock().unwrap();
+        let of_kind = notifications.iter().filter(|one| one["event"] == event);
         of_kind.map(|one| one["node_id"].as_str().unwrap().to_owned()).collect()
     }
 
-    /// The indexes and nodes of the health events, each once: one may be told again after a change of leader.
+    /// Returns the event index and node of each health notification, deduplicated because a new
+    /// leader may resend one.
     fn health(&self) -> BTreeSet<(u64, String)> {
-        let told = self.told.lock().unwrap();
-        let of_kind = told.iter().filter(|one| one["event"] == "health");
+        let notifications = self.notifications.lock().unwrap();
+        let of_kind = notifications.iter().filter(|one| one["event"] == "health");
         let indexed = of_kind.map(|one| {
             let node_id = one["node_id"].as_str().unwrap().to_owned();
             (one["event_index"].as_u64().unwrap(), node_id)
@@ -94,21 +95,21 @@ fn options(address: &str) -> GroupOptions {
     GroupOptions { fleet, ..group() }
 }
 
-/// The line that names it as the workload system.
+/// Returns the `notifier` configuration line that points to the mock workload system.
 pub(crate) fn notifier(address: &str) -> String {
     let url = |key: &str, path: &str| format!("{key}: \"http://{address}{path}\"");
     let urls = [
-        url("cordon_url", "/tell"),
-        url("uncordon_url", "/tell"),
-        url("drain_url", "/tell"),
+        url("cordon_url", "/notify"),
+        url("uncordon_url", "/notify"),
+        url("drain_url", "/notify"),
         url("drain_status_url", "/drained"),
-        url("health_url", "/tell"),
+        url("health_url", "/notify"),
     ];
     let headers = "headers: {X-Home: \"${HOME}\"}";
     format!("notifier: {{type: webhook, webhook: {{{}, {headers}}}}}", urls.join(", "))
 }
 
-/// Runs the command line against one replica.
+/// Runs the CLI against the given server address.
 pub(crate) async fn navarch(address: &str, line: &str) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
     command.args(line.split_whitespace()).env("NAVARCH_SERVER", address);
@@ -116,11 +117,11 @@ pub(crate) async fn navarch(address: &str, line: &str) -> Output {
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
 }
 
-/// What a line of the command line ends with and says.
-pub(crate) async fn said(address: &str, line: &str) -> String {
+/// Runs the CLI and returns the exit code followed by the output.
+pub(crate) async fn cli_output(address: &str, line: &str) -> String {
     let output = navarch(address, line).await;
-    let said = [output.stdout, output.stderr].concat();
-    format!("{} {}", output.status.code().unwrap(), String::from_utf8_lossy(&said))
+    let cli_output = [output.stdout, output.stderr].concat();
+    format!("{} {}", output.status.code().unwrap(), String::from_utf8_lossy(&cli_output))
 }
 
 async fn succeed(address: &str, line: &str) {
@@ -137,7 +138,7 @@ async fn register(client: &Client, node_id: &str) {
     client.call::<RegisterNode>(request, &CallOptions::default()).await.unwrap();
 }
 
-/// Reports a failed check, or a good one.
+/// Reports one health check result with the given status.
 pub(crate) async fn report(client: &Client, node_id: &str, status: api::HealthStatus) {
     let result = api::HealthCheckResult {
         check_name: "boot".to_owned(),
@@ -157,10 +158,8 @@ async fn status(client: &Client, node_id: &str) -> api::NodeStatus {
     answer.message.node.unwrap().status()
 }
 
-/// Without it the workload system would hear nothing of a drain, its refusal would not reach the person who
-/// asked, or a change of leader would swallow what it is told of nodes' health.
 #[tokio::test]
-async fn a_workload_system_is_told_and_heard_across_a_change_of_leader() {
+async fn workload_webhook_can_reject_drain_and_is_notified_across_failover() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let workloads = Workloads::default();
@@ -175,19 +174,22 @@ async fn a_workload_system_is_told_and_heard_across_a_change_of_leader() {
 
     let refused = navarch(&follower, "drain busy --reason upgrade").await;
     assert_ne!(refused.status.code(), Some(0));
-    let said = errors(&refused);
-    assert!(said.contains("403 Forbidden: job 7 must not move"), "{said}");
+    let cli_output = errors(&refused);
+    assert!(cli_output.contains("403 Forbidden: job 7 must not move"), "{cli_output}");
     assert_eq!(status(&client, "busy").await, api::NodeStatus::Active);
 
     succeed(&follower, "cordon ill").await;
     succeed(&follower, "drain idle").await;
-    assert!(workloads.told("drain").contains("idle"), "the answer waits for the notice");
+    assert!(
+        workloads.notified("drain").contains("idle"),
+        "the command must wait until the notification is delivered"
+    );
     assert_eq!(status(&client, "idle").await, api::NodeStatus::Draining);
     report(&client, "ill", api::HealthStatus::Unhealthy).await;
-    until(host, "the first notices", LIMIT, || async {
-        let told = (workloads.told("cordon"), workloads.health());
-        let done = told.0.contains("ill") && told.1.len() == 1;
-        if done { Ok(()) } else { Err(format!("{told:?}")) }
+    until(host, "the first notifications", LIMIT, || async {
+        let notifications = (workloads.notified("cordon"), workloads.health());
+        let done = notifications.0.contains("ill") && notifications.1.len() == 1;
+        if done { Ok(()) } else { Err(format!("{notifications:?}")) }
     })
     .await
     .unwrap();
@@ -197,12 +199,12 @@ async fn a_workload_system_is_told_and_heard_across_a_change_of_leader() {
     report(&client, "busy", api::HealthStatus::Healthy).await;
     workloads.emptied.lock().unwrap().insert("idle".to_owned());
     succeed(&follower, "drain idle --wait --timeout 60s").await;
-    until(host, "what followed", LIMIT, || async {
+    until(host, "the notification after the failover", LIMIT, || async {
         let health = workloads.health();
         if health.len() == 2 { Ok(()) } else { Err(format!("{health:?}")) }
     })
     .await
     .unwrap();
     let nodes: Vec<String> = workloads.health().into_iter().map(|(_, node)| node).collect();
-    assert_eq!(nodes, ["ill", "busy"], "in order");
+    assert_eq!(nodes, ["ill", "busy"], "notifications must arrive in order");
 }

@@ -1,8 +1,8 @@
-"""Uses the pages as a person does, in a real Chromium and on three real replicas.
+"""Tests the web UI in a real Chromium against three real replicas.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/browser.py [FOLDER]
 
-FOLDER gets pictures of each page, light and dark, wide and narrow.
+FOLDER receives screenshots of each page: light and dark, wide and narrow.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from typing import Any
 from programs import PROGRAM, Programs, free_port, is_open, wait_for
 
 TOKEN = "a-token-of-operators"
-# How WebDriver names an element in its answers, and some keys. Source: W3C, "WebDriver", sections 12 and 17.4.2.
+# WebDriver's element identifier and key codes. Source: W3C, "WebDriver", sections 12 and 17.4.2.
 ELEMENT = "element-6066-11e4-a52e-4f735466cecf"
 TAB, ENTER, RIGHT = "\ue004", "\ue007", "\ue014"
 XID_79 = {"eventType": "HEALTH_EVENT_TYPE_XID", "gpuIndex": 0, "metrics": {"xid_code": "79"}, "message": "GPU has fallen off the bus."}
@@ -34,12 +34,12 @@ ARGUMENTS = [
     "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run", "--no-proxy-server",
     "--disable-background-networking", "--disable-component-update", "--host-resolver-rules=MAP * ~NOTFOUND , EXCLUDE 127.0.0.1",
 ]
-# A node that wants to be more than text.
-WICKED = "<img src=x onerror=alert(1)>\u202e&"
-SHOWN = WICKED.replace("\u202e", " ")
-# A provider's message that also steers terminals, and ends the isolation of its direction (U+2069) before it turns it.
+# A node ID that attempts HTML injection and overrides the text direction.
+HOSTILE_ID = "<img src=x onerror=alert(1)>\u202e&"
+SHOWN = HOSTILE_ID.replace("\u202e", " ")
+# A provider error with HTML and terminal escapes. It closes the bidi isolate (U+2069), then reverses the text direction.
 REFUSAL = "<img src=x onerror=alert(2)></bdi>&amp;\x1b[2J\x07\x00\r\n\u2069\u202e sold out"
-# The timings keep one leader while Chromium takes the processors. A broken node stays until the checks are done with it.
+# Long timings keep the leader stable while Chromium loads the CPUs. auto_replace is off, so that a broken node stays available.
 FLEET = """server: {heartbeat_interval: 5s, health_check_interval: 10s, autoscale_interval: 5s}
 cluster:
   replica: r1
@@ -52,7 +52,7 @@ pools:
   training: {provider: fake, instance_type: h100-8x, region: local, min_nodes: 16, max_nodes: 24, health: {auto_replace: false}}
   held: {provider: refusing, instance_type: h100-8x, region: local, min_nodes: 0, max_nodes: 2}
 """
-# The words of Latin letters that the page draws from right to left.
+# Script that returns the Latin words that the page renders right to left.
 BACKWARDS = """
 const texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT), found = [];
 const box = at => {
@@ -70,7 +70,7 @@ return found;
 
 
 class RefusingProvider(http.server.BaseHTTPRequestHandler):
-    """Has no machines, and refuses each order with REFUSAL."""
+    """A provider that has no instances and rejects every launch with REFUSAL."""
 
     def do_GET(self) -> None:
         self.answer(200, [] if "instance-types" in self.path else {"instances": [], "next_page_token": ""})
@@ -87,7 +87,7 @@ class RefusingProvider(http.server.BaseHTTPRequestHandler):
 
 
 class Browser:
-    """Chromium by WebDriver."""
+    """Chromium, controlled through WebDriver."""
 
     def __init__(self, programs: Programs) -> None:
         port = free_port()
@@ -98,10 +98,10 @@ class Browser:
             "goog:chromeOptions": {"args": ARGUMENTS, "binary": shutil.which("chromium")},
             "goog:loggingPrefs": {"browser": "ALL"},
         }
-        answer = self.ask("POST", "", {"capabilities": {"alwaysMatch": wanted}})
+        answer = self.send("POST", "", {"capabilities": {"alwaysMatch": wanted}})
         self.url += f"/{answer['sessionId']}"
 
-    def ask(self, method: str, path: str, body: Any = None) -> Any:
+    def send(self, method: str, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, {"content-type": "application/json"}, method=method)
         try:
@@ -111,24 +111,24 @@ class Browser:
             raise SystemExit(f"FAILED: {method} {path}: {error.read().decode()[:600]}") from error
 
     def go(self, url: str) -> None:
-        self.ask("POST", "/url", {"url": url})
+        self.send("POST", "/url", {"url": url})
 
     def run(self, script: str, *values: Any) -> Any:
-        return self.ask("POST", "/execute/sync", {"script": script, "args": list(values)})
+        return self.send("POST", "/execute/sync", {"script": script, "args": list(values)})
 
     def text(self, selector: str = "body") -> str:
         return str(self.run("return document.querySelector(arguments[0])?.innerText ?? ''", selector))
 
     def click(self, selector: str) -> None:
-        element = self.ask("POST", "/element", {"using": "css selector", "value": selector})[ELEMENT]
-        self.ask("POST", f"/element/{element}/click", {})
+        element = self.send("POST", "/element", {"using": "css selector", "value": selector})[ELEMENT]
+        self.send("POST", f"/element/{element}/click", {})
 
     def focus(self, selector: str) -> None:
         self.run("document.querySelector(arguments[0]).focus()", selector)
 
     def press(self, keys: str) -> None:
         strokes = [{"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]
-        self.ask("POST", "/actions", {"actions": [{"type": "key", "id": "keys", "actions": strokes}]})
+        self.send("POST", "/actions", {"actions": [{"type": "key", "id": "keys", "actions": strokes}]})
 
     def tab_to(self, selector: str) -> None:
         for _ in range(30):
@@ -137,9 +137,9 @@ class Browser:
                 return
         raise SystemExit(f"FAILED: the tab key does not reach {selector}\n{self.text()}")
 
-    def complaints(self) -> list[str]:
-        """What the browser logged of policies and scripts, without what it says of a server that is gone."""
-        log = self.ask("POST", "/se/log", {"type": "browser"})
+    def errors(self) -> list[str]:
+        """Returns browser log messages, such as CSP and script errors, excluding network errors."""
+        log = self.send("POST", "/se/log", {"type": "browser"})
         return [one["message"] for one in log if "ERR_" not in one["message"] and "status of" not in one["message"]]
 
     def picture(self, file: pathlib.Path, width: int, scheme: str) -> None:
@@ -150,11 +150,11 @@ class Browser:
         file.write_bytes(base64.b64decode(answer["data"]))
 
     def devtools(self, command: str, **parameters: Any) -> Any:
-        return self.ask("POST", "/goog/cdp/execute", {"cmd": command, "params": parameters})
+        return self.send("POST", "/goog/cdp/execute", {"cmd": command, "params": parameters})
 
 
 class Group:
-    """Three replicas, a fake cloud and its agents, and a provider that refuses."""
+    """Three replicas, a fake cloud with its agents, and a provider that rejects launches."""
 
     def __init__(self, programs: Programs) -> None:
         provider = http.server.ThreadingHTTPServer(("127.0.0.1", 0), RefusingProvider)
@@ -166,9 +166,9 @@ class Group:
         self.token = {"NAVARCH_AUTH_TOKEN": TOKEN}
         self.process = programs.start("dev", [*command, "--config", str(file)], **self.token)
         wait_for("16 nodes", lambda: len(self.nodes()) >= 16)
-        agent = [PROGRAM, "agent", "--server", f"127.0.0.1:{self.port}", "--node-id", WICKED, "--fake-gpus", "1"]
+        agent = [PROGRAM, "agent", "--server", f"127.0.0.1:{self.port}", "--node-id", HOSTILE_ID, "--fake-gpus", "1"]
         programs.start("agent", agent, NAVARCH_AGENT_TOKEN=TOKEN, **self.token)
-        wait_for("the wicked node", lambda: WICKED in self.nodes())
+        wait_for("the node with the hostile ID", lambda: HOSTILE_ID in self.nodes())
 
     def url(self, replica: int, path: str) -> str:
         return f"http://127.0.0.1:{self.port + replica}{path}"
@@ -189,34 +189,34 @@ class Group:
         urllib.request.urlopen(request, timeout=60).close()
 
     def kill(self, name: str) -> None:
-        """Ends a replica by its process id, which dev writes down."""
+        """Kills a replica, which is a child process of `navarch dev`."""
         children = subprocess.run(["pgrep", "-P", str(self.process.pid), "-f", f"{name}.yaml"], capture_output=True, text=True, check=False)
         for process in children.stdout.split():
             os.kill(int(process), signal.SIGKILL)
 
 
 def open_signed_in(browser: Browser, url: str) -> None:
-    """Opens a page, and signs in again if the session is that of another replica."""
+    """Opens a page, and signs in again if the session belongs to another replica."""
     browser.go(url)
     if "sign-in" in browser.run("return location.pathname"):
         browser.click("[name=token]")
         browser.press(TOKEN + ENTER)
 
 
-def signs_in(browser: Browser, group: Group) -> None:
-    """Without it nobody would come in, or everybody."""
+def sign_in_requires_valid_token(browser: Browser, group: Group) -> None:
+    """Pages require a token. A wrong token is rejected, and a valid one is accepted."""
     browser.go(group.url(0, "/ui/"))
-    assert "/ui/sign-in" in browser.run("return location.pathname"), "a page without a token"
+    assert "/ui/sign-in" in browser.run("return location.pathname"), "a page was served without a token"
     browser.click("[name=token]")
     browser.press("wrong" + ENTER)
-    wait_for("the refusal", lambda: "not this cluster's" in browser.text())
+    wait_for("the refusal", lambda: "not valid for this cluster" in browser.text())
     browser.click("[name=token]")
     browser.press(TOKEN + ENTER)
     wait_for("the fleet", lambda: "17" in browser.text("#head") and "operator" in browser.text(".who"), browser.text)
 
 
-def strange_names_are_text(browser: Browser, group: Group) -> None:
-    """Without it whoever names a node could act as whoever looks at it."""
+def node_ids_are_escaped(browser: Browser, group: Group) -> None:
+    """A node ID must not be able to inject HTML into an operator's session."""
     assert browser.run("return document.querySelectorAll('main img').length") == 0
     names = browser.run("return [...document.querySelectorAll('.sq bdi')].map(one => one.textContent)")
     assert SHOWN in names, names
@@ -225,36 +225,36 @@ def strange_names_are_text(browser: Browser, group: Group) -> None:
     assert browser.run("return document.querySelectorAll('main img').length") == 0
 
 
-def the_keyboard_is_enough(browser: Browser, group: Group) -> None:
-    """Without it whoever cannot use a mouse could not mend a fleet."""
-    sick = group.nodes()[3]
-    group.navarch("cordon", sick, "--reason", f"odd noise {WICKED}")
+def ui_works_with_keyboard_only(browser: Browser, group: Group) -> None:
+    """An operator can find and drain a node without a mouse."""
+    node = group.nodes()[3]
+    group.navarch("cordon", node, "--reason", f"odd noise {HOSTILE_ID}")
     browser.go(group.url(0, "/ui/"))
-    wait_for("the cordon on the page", lambda: f"{sick} is cordoned" in browser.text("#wants"))
-    browser.press("/" + sick + ENTER)
+    wait_for("the cordon on the page", lambda: f"{node} is cordoned" in browser.text("#wants"))
+    browser.press("/" + node + ENTER)
     wait_for("the node's page", lambda: f"odd noise {SHOWN}" in browser.run("return document.querySelector('#head').textContent"))
-    assert browser.run("return document.querySelectorAll('main img').length") == 0, "a reason is text"
+    assert browser.run("return document.querySelectorAll('main img').length") == 0, "the reason was not escaped"
     browser.tab_to("[name=reason]")
     browser.press("moved to rack 7")
     browser.tab_to("[value=drain]")
-    # A person takes longer than the page does between two updates.
+    # Filling in a form takes longer than the page's refresh interval.
     updates = "return performance.getEntriesByName(location.href, 'resource').length"
     before = browser.run(updates)
     wait_for("two updates", lambda: browser.run(updates) >= before + 2)
     kept = browser.run("return [document.querySelector('[name=reason]').value, document.activeElement.value]")
-    assert kept == ["moved to rack 7", "drain"], f"an update took the reason or the focus: {kept}"
+    assert kept == ["moved to rack 7", "drain"], f"a refresh lost the reason or the focus: {kept}"
     browser.press(ENTER)
     wait_for("the drain", lambda: "drain" in browser.text("#head .title"))
-    assert "moved to rack 7" in group.navarch("events", "--subject", sick)
+    assert "moved to rack 7" in group.navarch("events", "--subject", node)
     browser.go(group.url(0, "/ui/"))
     browser.run("document.querySelector('.sq a').focus()")
     browser.press(RIGHT)
     squares = "const all = [...document.querySelectorAll('.sq a')]; return all.indexOf(document.activeElement)"
-    assert browser.run(squares) == 1, "an arrow goes to the next square"
+    assert browser.run(squares) == 1, "the arrow key did not focus the next square"
 
 
 def press_enter_in_each_field(browser: Browser, forms: list[str]) -> None:
-    """Fills in each form so that it is valid, and presses Enter in each of its fields. The page must stay."""
+    """Fills in each form so that it is valid, and presses Enter in each field. The form must not be submitted."""
     browser.run("document.body.dataset.mark = 'same page'")
     for form in forms:
         browser.focus(f"{form} [name=reason]")
@@ -291,8 +291,8 @@ def enter_in_a_field_changes_nothing(browser: Browser, group: Group) -> None:
     assert "by accident" not in group.navarch("events", "--since", "0")
 
 
-def a_fault_needs_a_confirmation(browser: Browser, group: Group) -> None:
-    """The fault appears while the operator types, after the page was drawn."""
+def uncordon_after_fault_needs_confirmation(browser: Browser, group: Group) -> None:
+    """The fault occurs after the page was rendered, while the operator is typing."""
     node = group.nodes()[9]
     group.navarch("cordon", node, "--reason", "new cables")
     browser.go(group.url(1, f"/ui/node?id={node}"))
@@ -304,16 +304,16 @@ def a_fault_needs_a_confirmation(browser: Browser, group: Group) -> None:
     browser.click("[value=uncordon]")
     wait_for("the confirmation", lambda: "XID 79" in browser.text("#confirm"), browser.text)
     assert "ticket 4417" not in group.navarch("events", "--subject", node)
-    keep_picture(browser, "confirmation")
+    save_screenshot(browser, "confirmation")
     browser.click("[name=confirmed]")
     browser.click("[value=uncordon]")
     wait_for("the cleared verdict", lambda: "(fatal-xid) was cleared by operator" in browser.text("#state"), browser.text)
     assert "ticket 4417" in group.navarch("events", "--subject", node)
-    keep_picture(browser, "node-uncordoned")
+    save_screenshot(browser, "node-uncordoned")
 
 
-def pages_follow_the_fleet(browser: Browser, group: Group) -> None:
-    """Without it a page that is left open would show yesterday's fleet."""
+def ui_updates_live(browser: Browser, group: Group) -> None:
+    """An open page shows changes without a reload."""
     node = group.nodes()[5]
     state = f"return document.querySelector('[href=\"node?id={node}\"]')?.className"
     open_signed_in(browser, group.url(1, "/ui/"))
@@ -322,8 +322,8 @@ def pages_follow_the_fleet(browser: Browser, group: Group) -> None:
     wait_for("the square's change", lambda: browser.run(state) == "k")
 
 
-def messages_of_providers_are_text(browser: Browser, group: Group) -> None:
-    """Without it a provider could act as whoever reads its refusal, or turn the words that follow it around."""
+def provider_errors_are_escaped(browser: Browser, group: Group) -> None:
+    """A provider's error message must not inject HTML or reverse the text that follows it."""
     group.navarch("pool", "scale", "held", "--nodes", "1")
     wait_for("the refusal", lambda: "sold out" in group.navarch("events"))
     backwards = {}
@@ -336,25 +336,25 @@ def messages_of_providers_are_text(browser: Browser, group: Group) -> None:
     assert not any(backwards.values()), f"drawn from right to left: {backwards}"
 
 
-def pages_are_for_everybody(browser: Browser, group: Group) -> None:
-    """Rules of WCAG 2, by axe-core: contrast, landmarks, names."""
+def ui_passes_accessibility_checks(browser: Browser, group: Group) -> None:
+    """Checks WCAG 2 rules with axe-core: contrast, landmarks and accessible names."""
     import axe_core_python
 
     script = (pathlib.Path(axe_core_python.__file__).parent / "axe.min.js").read_text()
-    node, told = group.nodes()[0], []
+    node, violations = group.nodes()[0], []
     for scheme in ("light", "dark"):
         browser.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
         for path in ("/ui/", f"/ui/node?id={node}", "/ui/pool?name=training", "/ui/journal", "/ui/replicas", "/ui/sign-in"):
             browser.go(group.url(1, path))
             browser.run(script)
             body = {"script": "const done = arguments[0]; axe.run().then(found => done(found.violations))", "args": []}
-            found = browser.ask("POST", "/execute/async", body)
-            told += [f"{scheme} {path}: {one['id']}: {one['nodes'][0]['html'][:160]}" for one in found]
-    assert not told, "\n".join(told)
+            found = browser.send("POST", "/execute/async", body)
+            violations += [f"{scheme} {path}: {one['id']}: {one['nodes'][0]['html'][:160]}" for one in found]
+    assert not violations, "\n".join(violations)
 
 
-def pages_outlive_their_leader(browser: Browser, group: Group) -> None:
-    """Without it the page would go with the first replica, when it is wanted most."""
+def ui_survives_leader_loss(browser: Browser, group: Group) -> None:
+    """The remaining replicas keep serving the web UI after the leader is killed."""
     node = group.nodes()[3]
     browser.go(group.url(1, "/ui/"))
     group.kill("r1")
@@ -364,15 +364,15 @@ def pages_outlive_their_leader(browser: Browser, group: Group) -> None:
         for replica in (2, 1):
             open_signed_in(browser, group.url(replica, path))
             wait_for(f"the redundancy on {path}", lambda: line in browser.text("#head"), browser.text)
-        keep_picture(browser, f"{name}-one-down")
+        save_screenshot(browser, f"{name}-one-down")
     group.kill("r3")
     wait_for("the banner", lambda: "No leader" in browser.text("#banners"))
     browser.go(group.url(1, f"/ui/node?id={node}"))
-    assert browser.run("return document.querySelector('#acts fieldset').disabled"), "nothing can be changed"
+    assert browser.run("return document.querySelector('#acts fieldset').disabled"), "actions are enabled without a leader"
 
 
-def keep_picture(browser: Browser, name: str) -> None:
-    """Saves the current page, if pictures were requested."""
+def save_screenshot(browser: Browser, name: str) -> None:
+    """Saves a screenshot of the current page, if screenshots were requested."""
     if len(sys.argv) > 1:
         folder = pathlib.Path(sys.argv[1])
         folder.mkdir(parents=True, exist_ok=True)
@@ -395,25 +395,25 @@ def pictures(browser: Browser, group: Group, folder: pathlib.Path) -> None:
 def main() -> None:
     absent = [one for one in ("chromium", "chromedriver") if shutil.which(one) is None]
     if absent:
-        print(f"SKIPPED: the pages in a browser: no {', '.join(absent)} (Debian's packages chromium and chromium-driver)")
+        print(f"SKIPPED: web UI browser tests: no {', '.join(absent)} (Debian's packages chromium and chromium-driver)")
         return
     with tempfile.TemporaryDirectory(prefix="navarch-browser-") as folder:
         programs, browser = Programs(pathlib.Path(folder)), None
         try:
             group, browser = Group(programs), Browser(programs)
             checks = [
-                signs_in, strange_names_are_text, the_keyboard_is_enough, pages_follow_the_fleet, messages_of_providers_are_text,
-                enter_in_a_field_changes_nothing, a_fault_needs_a_confirmation, pages_are_for_everybody,
+                sign_in_requires_valid_token, node_ids_are_escaped, ui_works_with_keyboard_only, ui_updates_live, provider_errors_are_escaped,
+                enter_in_a_field_changes_nothing, uncordon_after_fault_needs_confirmation, ui_passes_accessibility_checks,
             ]
             for check in checks:
                 check(browser, group)
                 print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
             if len(sys.argv) > 1:
                 pictures(browser, group, pathlib.Path(sys.argv[1]))
-            pages_outlive_their_leader(browser, group)
-            print("pages outlive their leader: ok", flush=True)
-            complaints = browser.complaints()
-            assert not complaints, complaints
+            ui_survives_leader_loss(browser, group)
+            print("ui survives leader loss: ok", flush=True)
+            errors = browser.errors()
+            assert not errors, errors
         except BaseException:
             time.sleep(0.2)
             for log in sorted(programs.folder.glob("*.log")):
@@ -422,7 +422,7 @@ def main() -> None:
         finally:
             try:
                 if browser:
-                    browser.ask("DELETE", "")
+                    browser.send("DELETE", "")
             finally:
                 programs.end()
 

@@ -1,17 +1,17 @@
 #!/usr/bin/env python3
-"""Has clients that nobody here wrote register nodes at one replica and read them from the others.
+"""Uses third-party clients to register nodes at one replica and read them from the others.
 
     target/peers/bin/python tests/peers/check.py http://127.0.0.1:50051[,http://127.0.0.1:50052,...] [--token T]
 
-Prints a line for each check and exits with 1 if one of them failed. `tests/peers/install.sh` installs the
-clients; one that is missing is skipped aloud.
+Prints one line per check, and exits with 1 if any failed. `tests/peers/install.sh` installs the clients. A
+missing client is reported as skipped.
 """
 
 import argparse
 import sys
 import uuid
 
-sys.dont_write_bytecode = True  # The folder of the sources is to stay as it is.
+sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
 from clients import BufCurl, Curl, Grpcio, Refused
 
@@ -26,18 +26,18 @@ class Report:
         self.passed = 0
 
     def check(self, what, test):
-        """Runs `test`, which returns None when all is well and a complaint otherwise."""
+        """Runs `test`, which returns None on success and an error message on failure."""
         try:
-            complaint = test()
-        # Whatever goes wrong in a client is a failed check, and not the last.
+            problem = test()
+        # Any client exception fails this check, and the remaining checks still run.
         except Exception as error:  # noqa: BLE001
-            complaint = f"{type(error).__name__}: {error}"
-        if complaint is None:
+            problem = f"{type(error).__name__}: {error}"
+        if problem is None:
             self.passed += 1
             print(f"ok       {what}")
         else:
             self.failed += 1
-            print(f"FAILED   {what}: {complaint}")
+            print(f"FAILED   {what}: {problem}")
         sys.stdout.flush()
 
 
@@ -67,10 +67,10 @@ def watched(client, address):
     return None if '"index"' in seen else f"saw {seen!r}"
 
 
-def found(clients, report):
-    """Those clients that are installed."""
+def installed(clients, report):
+    """Yields the clients that are installed."""
     for client in clients:
-        reason = None if client.tool else "its program is not installed"
+        reason = None if client.tool else "its binary is not installed"
         if reason is None and isinstance(client, Grpcio):
             try:
                 client.load()
@@ -110,7 +110,7 @@ def check_client(client, clients, addresses, report):
         lambda: refusal(client, home, "RegisterNode", {}, "invalid_argument"),
     )
     if hasattr(client, "watch"):
-        report.check(f"{name}: watches the journal", lambda: watched(client, home))
+        report.check(f"{name}: watches the event log", lambda: watched(client, home))
 
 
 def main():
@@ -120,11 +120,11 @@ def main():
     arguments = parser.parse_args()
     addresses = [address.rstrip("/") for address in arguments.addresses.split(",")]
     report = Report()
-    clients = list(found(all_clients(arguments.token), report))
+    clients = list(installed(all_clients(arguments.token), report))
     for client in clients:
         check_client(client, clients, addresses, report)
     if arguments.token:
-        for client in found(all_clients(None), report):
+        for client in installed(all_clients(None), report):
             report.check(
                 f"{client.name}: without a token is unauthenticated",
                 lambda client=client: refusal(

@@ -1,7 +1,7 @@
-"""Clients that nobody here wrote: curl, grpcio and `buf curl` in its three protocols.
+"""Third-party API clients: curl, grpcio, and `buf curl` with each of its three protocols.
 
-Each has a name and one method, `call(address, method, request)`, which takes and returns the JSON form of
-messages and raises `Refused` with Connect's name of the error code.
+Each client has a name and a method `call(address, method, request)`, which takes and returns messages
+in JSON form. On an error response it raises `Refused` with the Connect error code.
 """
 
 import json
@@ -32,13 +32,13 @@ def run(command, **options):
 
 
 def find(tool):
-    """The tool beside this Python, or on the path."""
+    """Returns the path of a tool, searching this Python's directory and then PATH."""
     beside = pathlib.Path(sys.executable).parent / tool
     return str(beside) if beside.exists() else shutil.which(tool)
 
 
 class Curl:
-    """JSON by HTTP/1.1, as people do by hand."""
+    """Sends JSON over HTTP/1.1 with curl."""
 
     def __init__(self, token):
         self.name = "curl JSON"
@@ -63,7 +63,7 @@ class Curl:
 
 
 class BufCurl:
-    """One of the protocols of `buf curl`."""
+    """Runs `buf curl` with one of its protocols."""
 
     def __init__(self, protocol, token):
         self.name = f"buf curl {protocol}"
@@ -88,13 +88,13 @@ class BufCurl:
         raise Refused(error["code"], error.get("message", ""))
 
     def watch(self, address):
-        """What arrives of the journal within two seconds."""
+        """Returns the events that arrive within two seconds."""
         request = self.command(address, "navarch.OperatorService/WatchEvents", {"since": "0"})
         return run([*request, "--timeout", "2s"]).stdout
 
 
 class Grpcio:
-    """gRPC by the C++ core, with messages built from the descriptors at run time."""
+    """Uses grpcio (the gRPC C++ core), with message types built from descriptors at run time."""
 
     def __init__(self, token):
         self.name = "grpcio"
@@ -104,7 +104,7 @@ class Grpcio:
         self.messages = None
 
     def load(self):
-        """Imports what may be missing, and reads the descriptors."""
+        """Imports the optional dependencies and loads the descriptors."""
         import grpc
         from google.protobuf import (
             descriptor_pb2,
@@ -140,11 +140,13 @@ class Grpcio:
 
     def call(self, address, method, request):
         path = f"/{SERVICE}/{method}"
-        ask, answer = self.messages[path]
+        input_type, output_type = self.messages[path]
         callable_ = self.channel(address).unary_unary(
-            path, request_serializer=ask.SerializeToString, response_deserializer=answer.FromString
+            path,
+            request_serializer=input_type.SerializeToString,
+            response_deserializer=output_type.FromString,
         )
-        message = self.json_format.ParseDict(request, ask())
+        message = self.json_format.ParseDict(request, input_type())
         try:
             reply = callable_(message, timeout=TIMEOUT_S, metadata=self.metadata)
         except self.grpc.RpcError as error:
@@ -152,13 +154,15 @@ class Grpcio:
         return self.json_format.MessageToDict(reply)
 
     def watch(self, address):
-        """The first event of the journal."""
+        """Returns the first event in the event log."""
         path = "/navarch.OperatorService/WatchEvents"
-        ask, answer = self.messages[path]
+        input_type, output_type = self.messages[path]
         callable_ = self.channel(address).unary_stream(
-            path, request_serializer=ask.SerializeToString, response_deserializer=answer.FromString
+            path,
+            request_serializer=input_type.SerializeToString,
+            response_deserializer=output_type.FromString,
         )
-        events = callable_(ask(since=0), timeout=TIMEOUT_S, metadata=self.metadata)
+        events = callable_(input_type(since=0), timeout=TIMEOUT_S, metadata=self.metadata)
         event = self.json_format.MessageToDict(next(events))
         events.cancel()
         return json.dumps(event)

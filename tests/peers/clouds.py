@@ -1,7 +1,7 @@
-"""Holds the clouds' own words against Navarch, and Navarch's against them.
+"""Checks Navarch's cloud providers and its fake cloud against third-party implementations.
 
-The fake cloud answers boto3, Google's client and Lambda's, which is made of the API's description. A replica buys machines from moto,
-which nobody here wrote, and from fakes behind a judge that refuses what a cloud's schema does not know.
+The fake cloud serves boto3, Google's client, and a Lambda client generated from the API specification. A replica launches
+instances on moto, and on fake clouds behind a proxy that validates requests against the cloud's schema.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/clouds.py
 """
@@ -42,14 +42,14 @@ def ec2(url: str, secret: str = SECRET) -> Any:
 
 
 def boto3_understands_the_fake(programs: Programs) -> None:
-    """Without it the fake cloud could speak an EC2 of our own."""
+    """The fake cloud's EC2 API is compatible with boto3."""
     url = programs.fake_cloud("aws", "--token-env", "CLOUD", CLOUD=SECRET)
     cloud = ec2(url)
     tags = [{"ResourceType": "instance", "Tags": [{"Key": "navarch.pool", "Value": "a"}]}]
     machine = {"ImageId": "ami-1", "InstanceType": "h100-8x", "MinCount": 1, "MaxCount": 1}
-    order = {**machine, "ClientToken": "i-1", "TagSpecifications": tags}
-    first = cloud.run_instances(**order)["Instances"][0]["InstanceId"]
-    assert cloud.run_instances(**order)["Instances"][0]["InstanceId"] == first, "one order, one machine"
+    launch = {**machine, "ClientToken": "i-1", "TagSpecifications": tags}
+    first = cloud.run_instances(**launch)["Instances"][0]["InstanceId"]
+    assert cloud.run_instances(**launch)["Instances"][0]["InstanceId"] == first, "a retry launched a second instance"
     pages = cloud.get_paginator("describe_instances").paginate(Filters=[{"Name": "tag:navarch.pool", "Values": ["a"]}])
     found = [one["InstanceId"] for page in pages for group in page["Reservations"] for one in group["Instances"]]
     assert found == [first], found
@@ -65,7 +65,7 @@ def boto3_understands_the_fake(programs: Programs) -> None:
 
 
 def lambdas_client_understands_the_fake(programs: Programs) -> None:
-    """Without it the fake cloud could speak a Lambda of our own."""
+    """The fake cloud's Lambda API is compatible with the generated client."""
     url = programs.fake_cloud("lambda", "--token-env", "CLOUD", CLOUD=SECRET)
     client = lambda_cloud.AuthenticatedClient(base_url=url, token=SECRET, raise_on_unexpected_status=True)
     body = InstanceLaunchRequest.from_dict(
@@ -80,33 +80,33 @@ def lambdas_client_understands_the_fake(programs: Programs) -> None:
 
 
 def googles_client_understands_the_fake(programs: Programs) -> None:
-    """Without it the fake cloud could speak a Compute Engine of our own."""
+    """The fake cloud's Compute Engine API is compatible with Google's client."""
     url = programs.fake_cloud("gcp")
     options = {"api_endpoint": f"{url}/compute/v1/"}
     cloud = googleapiclient.discovery.build("compute", "v1", credentials=AnonymousCredentials(), client_options=options)
     body = {"name": "i-1", "machineType": "zones/us-central1-a/machineTypes/h100-8x"}
-    place = {"project": "p", "zone": "us-central1-a"}
-    operation = cloud.instances().insert(**place, body=body, requestId="r").execute()
-    wait_for("the operation", lambda: cloud.zoneOperations().get(**place, operation=operation["name"]).execute()["status"] == "DONE")
+    zone = {"project": "p", "zone": "us-central1-a"}
+    operation = cloud.instances().insert(**zone, body=body, requestId="r").execute()
+    wait_for("the operation", lambda: cloud.zoneOperations().get(**zone, operation=operation["name"]).execute()["status"] == "DONE")
     zones = cloud.instances().aggregatedList(project="p").execute()["items"]
     assert zones["zones/us-central1-a"]["instances"][0]["name"] == "i-1", zones
-    cloud.instances().delete(**place, instance="i-1").execute()
+    cloud.instances().delete(**zone, instance="i-1").execute()
 
 
-class Judge:
-    """Stands before a fake cloud, and keeps what its schema does not know."""
+class ValidatingProxy:
+    """A proxy in front of a fake cloud that records schema violations in requests."""
 
     def __init__(self, target: str, check: Callable[[str, dict[str, Any]], list[str]]) -> None:
-        self.complaints: list[str] = []
-        self.judged = 0
-        judge = self
+        self.violations: list[str] = []
+        self.validated = 0
+        proxy = self
 
         class Handler(BaseHTTPRequestHandler):
             def forward(self) -> None:
                 body = self.rfile.read(int(self.headers.get("content-length") or 0))
                 if body:
-                    judge.judged += 1
-                    judge.complaints += check(self.path, json.loads(body))
+                    proxy.validated += 1
+                    proxy.violations += check(self.path, json.loads(body))
                 headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
                 request = urllib.request.Request(target + self.path, body or None, headers, method=self.command)
                 try:
@@ -130,42 +130,42 @@ class Judge:
         threading.Thread(target=self.server.serve_forever, daemon=True).start()
 
 
-def of_lambda(path: str, body: dict[str, Any]) -> list[str]:
+def validate_lambda(path: str, body: dict[str, Any]) -> list[str]:
     if not path.endswith("/launch"):
         return []
     unknown = InstanceLaunchRequest.from_dict(body).additional_properties
     return [f"{path}: {name}" for name in unknown]
 
 
-def of_google(path: str, body: dict[str, Any]) -> list[str]:
+def validate_google(path: str, body: dict[str, Any]) -> list[str]:
     folder = pathlib.Path(googleapiclient.discovery_cache.__file__).parent / "documents"
     schemas: Mapping[str, Any] = json.loads((folder / "compute.v1.json").read_text())["schemas"]
 
-    def unknown(place: str, value: Any, schema: Mapping[str, Any]) -> list[str]:
+    def unknown(field: str, value: Any, schema: Mapping[str, Any]) -> list[str]:
         schema = schemas[schema["$ref"]] if "$ref" in schema else schema
         if isinstance(value, list):
-            return [found for item in value for found in unknown(f"{place}[]", item, schema["items"])]
+            return [found for item in value for found in unknown(f"{field}[]", item, schema["items"])]
         if not isinstance(value, dict):
             kinds = {"string": str, "boolean": bool, "integer": int, "number": (int, float)}
-            return [] if isinstance(value, kinds[schema["type"]]) else [f"{place}: {value!r} is no {schema['type']}"]
+            return [] if isinstance(value, kinds[schema["type"]]) else [f"{field}: {value!r} is not of type {schema['type']}"]
         known = schema.get("properties", {})
         further = schema.get("additionalProperties")
         found = []
         for name, item in value.items():
             if name in known or further:
-                found += unknown(f"{place}.{name}", item, known.get(name, further))
+                found += unknown(f"{field}.{name}", item, known.get(name, further))
             else:
-                found.append(f"{place}.{name} is not in the schema")
+                found.append(f"{field}.{name} is not in the schema")
         return found
 
     return unknown("Instance", body, {"$ref": "Instance"}) if path.split("?")[0].endswith("/instances") else []
 
 
 class Fleet(Replica):
-    """A group of one whose machines boot here."""
+    """A single-replica group whose instances' agents run locally."""
 
     def boot(self, cloud: Any, machine: str) -> None:
-        """Starts the agent as the machine's own user data says."""
+        """Starts the agent with the settings from the instance's user data."""
         data = cloud.describe_instance_attribute(InstanceId=machine, Attribute="userData")["UserData"]["Value"]
         config = json.loads(base64.b64decode(data).decode().removeprefix("#cloud-config\n"))
         lines = config["write_files"][0]["content"].splitlines()
@@ -176,8 +176,8 @@ class Fleet(Replica):
         self.agents[machine] = self.programs.start(machine, [*command, "--state-dir", str(state)], **token)
 
 
-def a_pool_at_moto(replica: Fleet, cloud: Any) -> None:
-    """Without it nobody but us would have said that the provider speaks EC2."""
+def aws_provider_works_with_moto(replica: Fleet, cloud: Any) -> None:
+    """The AWS provider scales a pool and replaces an instance on moto, an independent EC2 implementation."""
     booted: set[str] = set()
 
     def serves(count: int) -> bool:
@@ -201,11 +201,11 @@ def a_pool_at_moto(replica: Fleet, cloud: Any) -> None:
         groups = cloud.describe_instances()["Reservations"]
         return [one["State"]["Name"] for group in groups for one in group["Instances"]]
 
-    wait_for("the end of all machines", lambda: set(states()) == {"terminated"})
+    wait_for("termination of all instances", lambda: set(states()) == {"terminated"})
     assert len(states()) == 5, states()
 
 
-def the_product_speaks_their_languages(programs: Programs) -> None:
+def providers_send_valid_requests(programs: Programs) -> None:
     moto = free_port()
     programs.start("moto", [str(pathlib.Path(sys.executable).parent / "moto_server"), "-p", str(moto)])
     wait_for("moto", lambda: is_open(moto))
@@ -213,8 +213,8 @@ def the_product_speaks_their_languages(programs: Programs) -> None:
     image = cloud.describe_images()["Images"][0]["ImageId"]
     port = free_port()
     agents = ("--agents-to", f"127.0.0.1:{port}")
-    google = Judge(programs.fake_cloud("gcp", *agents), of_google)
-    lambdas = Judge(programs.fake_cloud("lambda", *agents), of_lambda)
+    google = ValidatingProxy(programs.fake_cloud("gcp", *agents), validate_google)
+    lambdas = ValidatingProxy(programs.fake_cloud("lambda", *agents), validate_lambda)
     sections = f"""providers:
   aws: {{type: aws, region: {REGION}, url: 'http://127.0.0.1:{moto}', image: {image}, launches_per_minute: 600}}
   google: {{type: gcp, project: p, zone: us-central1-a, url: '{google.url}', credentials: instance, metadata_url: '{google.url}'}}
@@ -227,10 +227,10 @@ pools:
     replica = Fleet(programs, sections, port)
     replica.scale("google", 1)
     replica.scale("lambda", 1)
-    a_pool_at_moto(replica, cloud)
-    for pool, judge in (("google", google), ("lambda", lambdas)):
+    aws_provider_works_with_moto(replica, cloud)
+    for pool, proxy in (("google", google), ("lambda", lambdas)):
         wait_for(f"a machine of {pool}", lambda pool=pool: replica.machines(pool, "running"))
-        assert judge.judged and not judge.complaints, judge.complaints
+        assert proxy.validated and not proxy.violations, proxy.violations
 
 
 def main() -> None:
@@ -241,7 +241,7 @@ def main() -> None:
                 boto3_understands_the_fake,
                 lambdas_client_understands_the_fake,
                 googles_client_understands_the_fake,
-                the_product_speaks_their_languages,
+                providers_send_valid_requests,
             ):
                 check(programs)
                 print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)

@@ -1,6 +1,6 @@
-"""Has Navarch rent Pods from a real Kubernetes of one node: API server, scheduler, controllers, kubelet and containerd.
+"""Tests the Kubernetes provider on a real single-node cluster: API server, scheduler, controllers, kubelet and containerd.
 
-The provider has no more rights than docs/clouds.md gives it. Takes root, containerd and Docker, for the image.
+The provider has only the permissions listed in docs/clouds.md. Requires root, containerd, and Docker to build the image.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/cluster.py
 """
@@ -34,16 +34,16 @@ ADMIN, PROVIDER = "an-admins-token", "a-providers-token"
 
 
 def missing() -> str:
-    """What keeps this from running here."""
+    """Returns the reason why this test cannot run here, or an empty string."""
     if os.geteuid() != 0:
-        return "it takes root"
+        return "requires root"
     programs = (HOME / "bin/kubelet", HOME / "bin/busybox", HOME / "cni/bridge", ETCD)
     absent = [str(one) for one in programs if not one.exists()]
     absent += [one for one in ("containerd", "ctr", "runc", "docker", "openssl", "ip") if shutil.which(one) is None]
     if absent:
-        return f"there is no {', '.join(absent)}; tests/peers/install.sh installs what it can"
+        return f"missing {', '.join(absent)}; tests/peers/install.sh installs what it can"
     if subprocess.run(["docker", "info"], capture_output=True, check=False).returncode != 0:
-        return "no Docker daemon answers"
+        return "the Docker daemon is not reachable"
     return ""
 
 
@@ -54,14 +54,14 @@ def run(*command: str, **options: Any) -> None:
 
 
 class Cluster:
-    """A Kubernetes of one node, whose Pods reach this host at GATEWAY."""
+    """A single-node Kubernetes cluster whose Pods reach this host at GATEWAY."""
 
     def __init__(self, programs: Programs) -> None:
         self.programs, self.folder = programs, programs.folder
         self.port = free_port()
         self.url = f"https://127.0.0.1:{self.port}"
         self.containerd = self.folder / "c.sock"
-        self.authority = self.folder / "certificates/apiserver.crt"
+        self.ca_file = self.folder / "certificates/apiserver.crt"
 
     def begin(self) -> None:
         self.network()
@@ -70,7 +70,7 @@ class Cluster:
         kubeconfig = ["--kubeconfig", str(self.admin_file)]
         secure = ["--bind-address", "127.0.0.1", "--secure-port"]
         self.start("kube-scheduler", *kubeconfig, *secure, str(free_port()), "--leader-elect=false")
-        keys = ["--service-account-private-key-file", str(self.folder / "sa.key"), "--root-ca-file", str(self.authority)]
+        keys = ["--service-account-private-key-file", str(self.folder / "sa.key"), "--root-ca-file", str(self.ca_file)]
         self.start("kube-controller-manager", *kubeconfig, *secure, str(free_port()), "--leader-elect=false", *keys)
         self.node()
 
@@ -78,7 +78,7 @@ class Cluster:
         return self.programs.start(name, [str(HOME / "bin" / name), *arguments])
 
     def network(self) -> None:
-        """The bridge that the plugin would make at the first Pod: the replica listens there before."""
+        """Creates the bridge before the CNI plugin would, because the replica listens on it before the first Pod starts."""
         # Without a MAC address of its own, a bridge takes the lowest one of its ports. When that Pod is deleted, the other Pods
         # cannot reach the gateway until their ARP entries expire.
         run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:01", "type", "bridge")
@@ -98,15 +98,15 @@ class Cluster:
         run("openssl", "genrsa", "-out", str(self.folder / "sa.key"), "2048")
         tokens = self.folder / "tokens.csv"
         tokens.write_text(f'{ADMIN},admin,1,"system:masters"\n{PROVIDER},navarch,2\n')
-        key, certificates = str(self.folder / "sa.key"), self.authority.parent
+        key, certificates = str(self.folder / "sa.key"), self.ca_file.parent
         self.server = self.start(
             "kube-apiserver", "--etcd-servers", client, "--secure-port", str(self.port), "--bind-address", "127.0.0.1",
             "--cert-dir", str(certificates), "--token-auth-file", str(tokens), "--authorization-mode", "RBAC",
             "--service-account-issuer", "https://kubernetes.default.svc", "--service-account-key-file", key,
             "--service-account-signing-key-file", key, "--service-cluster-ip-range", "10.214.0.0/24",
         )
-        # The server makes itself an authority, whose certificate follows its own in that file.
-        wait_for("the API server", lambda: is_open(self.port) and self.ask("GET", "/readyz", raw=True))
+        # The API server generates a CA, and appends the CA certificate to its serving certificate file.
+        wait_for("the API server", lambda: is_open(self.port) and self.send("GET", "/readyz", raw=True))
 
     def node(self) -> None:
         socket, state = str(self.containerd), self.folder / "containerd"
@@ -144,7 +144,7 @@ conf_dir = "{self.folder}/cni"
                    "--root-dir", str(self.folder / "kubelet"), "--node-ip", GATEWAY)
 
         def ready() -> bool:
-            node = self.ask("GET", f"/api/v1/nodes/{NODE}") or {}
+            node = self.send("GET", f"/api/v1/nodes/{NODE}") or {}
             conditions = node.get("status", {}).get("conditions", [])
             return any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
 
@@ -163,7 +163,7 @@ conf_dir = "{self.folder}/cni"
 
     def kubeconfig(self, name: str, token: str) -> pathlib.Path:
         file = self.folder / f"{name}.kubeconfig"
-        cluster = {"server": self.url, "certificate-authority": str(self.authority)}
+        cluster = {"server": self.url, "certificate-authority": str(self.ca_file)}
         file.write_text(yaml.safe_dump({
             "apiVersion": "v1", "kind": "Config", "current-context": "it",
             "contexts": [{"name": "it", "context": {"cluster": "it", "user": name}}],
@@ -171,14 +171,14 @@ conf_dir = "{self.folder}/cni"
         }))
         return file
 
-    def ask(self, method: str, path: str, body: Any = None, raw: bool = False) -> Any:
-        """The answer; none: there is no such thing, or no server yet."""
+    def send(self, method: str, path: str, body: Any = None, raw: bool = False) -> Any:
+        """Sends a request as an administrator. Returns None if the object does not exist or the server is not ready."""
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"authorization": f"Bearer {ADMIN}", "content-type": kind}
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, headers, method=method)
         try:
-            context = ssl.create_default_context(cafile=str(self.authority))
+            context = ssl.create_default_context(cafile=str(self.ca_file))
             with urllib.request.urlopen(request, context=context) as answer:
                 text = answer.read()
                 return text if raw else json.loads(text)
@@ -188,29 +188,29 @@ conf_dir = "{self.folder}/cni"
             raise
 
     def pods(self) -> list[str]:
-        listed = self.ask("GET", f"/api/v1/namespaces/{NAMESPACE}/pods")
+        listed = self.send("GET", f"/api/v1/namespaces/{NAMESPACE}/pods")
         return [one["metadata"]["name"] for one in listed["items"]]
 
     def admit(self) -> pathlib.Path:
-        """Gives the provider the rights that the manual names, and no more."""
+        """Grants the provider exactly the permissions in docs/clouds.md, and returns its kubeconfig."""
         manual = (ROOT / "docs/clouds.md").read_text()
         found = re.search(r"```yaml\n(apiVersion: rbac[^`]*)```", manual)
         assert found, "docs/clouds.md has no role"
         role = yaml.safe_load(found[1])
         role["metadata"]["namespace"] = NAMESPACE
-        self.ask("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
-        rights = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{NAMESPACE}"
-        self.ask("POST", f"{rights}/roles", role)
+        self.send("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
+        rbac = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{NAMESPACE}"
+        self.send("POST", f"{rbac}/roles", role)
         reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": role["metadata"]["name"]}
         user = {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "navarch"}
-        self.ask("POST", f"{rights}/rolebindings", {"metadata": {"name": "navarch"}, "roleRef": reference, "subjects": [user]})
+        self.send("POST", f"{rbac}/rolebindings", {"metadata": {"name": "navarch"}, "roleRef": reference, "subjects": [user]})
         return self.kubeconfig("navarch", PROVIDER)
 
     def end(self) -> None:
-        """Removes what is not ended with the programs: containers, their network, and the images."""
-        names = self.ask("GET", f"/api/v1/namespaces/{NAMESPACE}/pods") or {"items": []}
+        """Deletes the Pods and kills their containers, which would outlive the cluster's processes."""
+        names = self.send("GET", f"/api/v1/namespaces/{NAMESPACE}/pods") or {"items": []}
         for pod in names["items"]:
-            self.ask("DELETE", f"/api/v1/namespaces/{NAMESPACE}/pods/{pod['metadata']['name']}?gracePeriodSeconds=0")
+            self.send("DELETE", f"/api/v1/namespaces/{NAMESPACE}/pods/{pod['metadata']['name']}?gracePeriodSeconds=0")
         ctr = ["ctr", "--address", str(self.containerd), "--namespace", "k8s.io"]
         listed = subprocess.run([*ctr, "tasks", "list", "--quiet"], capture_output=True, text=True, check=False)
         for task in listed.stdout.split():
@@ -218,7 +218,7 @@ conf_dir = "{self.folder}/cni"
             subprocess.run([*ctr, "tasks", "delete", task], capture_output=True, check=False)
 
     def unmount(self) -> None:
-        """Volumes of Pods, innermost first."""
+        """Unmounts Pod volumes, innermost first."""
         mounts = [line.split()[1] for line in pathlib.Path("/proc/mounts").read_text().splitlines()]
         for mount in sorted((one for one in mounts if one.startswith(str(self.folder))), reverse=True):
             subprocess.run(["umount", "--lazy", mount], capture_output=True, check=False)
@@ -229,8 +229,8 @@ def clean_up() -> None:
     subprocess.run(["docker", "rmi", IMAGE, PAUSE], capture_output=True, check=False)
 
 
-def a_pool_of_pods(programs: Programs, cluster: Cluster) -> None:
-    """From nothing to four machines, one of them taken away and replaced, and to nothing."""
+def pool_scales_and_replaces_pods(programs: Programs, cluster: Cluster) -> None:
+    """Scales a pool from 0 to 4, deletes a Pod and waits for its replacement, then scales to 0."""
     kubeconfig = cluster.admit()
     provider = f"type: kubernetes, kubeconfig: '{kubeconfig}', namespace: {NAMESPACE}, image: '{IMAGE}'"
     sections = f"""providers:
@@ -252,14 +252,14 @@ pools:
     wait_for("four machines", lambda: len(running()) == 4, why)
     first = running()
     assert sorted(cluster.pods()) == sorted(first), (cluster.pods(), first)
-    cluster.ask("DELETE", f"/api/v1/namespaces/{NAMESPACE}/pods/{first[0]}")
+    cluster.send("DELETE", f"/api/v1/namespaces/{NAMESPACE}/pods/{first[0]}")
     wait_for("the replacement", lambda: len(running()) == 4 and first[0] not in running(), why)
     assert len(cluster.pods()) == 4, cluster.pods()
     replica.scale("nowhere", 1)
-    wait_for("the refusal", lambda: "schedul" in json.dumps(replica.ask("explain pool nowhere") or ""), why)
+    wait_for("the refusal", lambda: "schedul" in json.dumps(replica.query("explain pool nowhere") or ""), why)
     replica.scale("nowhere", 0)
     replica.scale("pods", 0)
-    wait_for("the end of all Pods", lambda: not cluster.pods(), why)
+    wait_for("deletion of all Pods", lambda: not cluster.pods(), why)
 
 
 def main() -> None:
@@ -273,8 +273,8 @@ def main() -> None:
         cluster = Cluster(programs)
         try:
             cluster.begin()
-            print("a Kubernetes of one node: ok", flush=True)
-            a_pool_of_pods(programs, cluster)
+            print("single-node cluster: ok", flush=True)
+            pool_scales_and_replaces_pods(programs, cluster)
             print("a pool of Pods: ok", flush=True)
         except BaseException:
             for log in (*sorted(programs.folder.glob("*.log")), *programs.folder.glob("pod-logs/*/*/*.log")):

@@ -1,4 +1,4 @@
-"""Loads the fleet's page of a replica on this machine in Chromium, and prints the time until its first contentful paint.
+"""Loads a local replica's fleet page in Chromium, and prints the time to first contentful paint.
 
     python3 tests/peers/first_paint.py PORT
 """
@@ -33,7 +33,7 @@ def main() -> None:
                     browser.go(url)
                     took.append(browser.run(PAINTED))
             finally:
-                browser.ask("DELETE", "")
+                browser.send("DELETE", "")
         finally:
             programs.end()
     print(f"first paint of {LOADS} loads: p50 {statistics.median(took):.0f} ms, {min(took):.0f} to {max(took):.0f} ms")

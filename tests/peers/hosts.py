@@ -1,10 +1,10 @@
-"""Has three replicas claim and give back hosts of the provider `static`, while leaders die and SSH answers get lost.
+"""Tests that three replicas claim and release `static` hosts correctly while leaders crash and SSH responses are lost.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/hosts.py [--duration 10m]
 
-Each host is a real sshd on loopback that runs a real agent. In each round a pool goes from 0 to 4 machines, one is killed and
-replaced, and the pool goes to 0. Leaders die at the crash points of `navarch-chaos steps`, which cannot drive this provider.
-The hosts keep a ledger: each order must have claimed one host once, and each claim must have ended.
+Each host is a real sshd on loopback that runs a real agent. In each round, a pool scales from 0 to 4, one machine is killed
+and replaced, and the pool scales to 0. Leaders crash at the crash points of `navarch-chaos steps`, which cannot drive this
+provider. The hosts keep a ledger: each launch request must claim exactly one host, and each claim must be released.
 """
 
 from __future__ import annotations
@@ -36,13 +36,13 @@ UNPACKED = pathlib.Path(__file__).resolve().parents[2] / "target/peers/openssh/u
 SSHD = shutil.which("sshd", path=f"/usr/sbin:{UNPACKED}/sbin")
 REPLICAS = ("r1", "r2", "r3")
 POOL = "racks"
-# More hosts than machines, so that an order could take a second one.
+# There are more hosts than machines, so that a request could wrongly claim a second host.
 MACHINES, HOSTS = 4, 6
-# Seconds for one part of a round, in which a dozen leaders may die.
+# Timeout in seconds for one phase of a round, during which a dozen leaders may crash.
 LIMIT = 300
 
-# sshd runs this in place of each command. The command always takes effect. Then 30 % of the answers to changes and 5 % of the others
-# are lost: either the connection ends, or the last line is missing.
+# sshd runs this wrapper for every command. The command always takes effect, but 30% of the responses to changes and 5% of the
+# others are lost: either the connection closes or the last line is dropped.
 LOSSY = """
 script=$(cat)
 answer=$(printf '%s\\n' "$script" | sh -c "$SSH_ORIGINAL_COMMAND") || exit
@@ -76,7 +76,7 @@ def make_key(file: pathlib.Path) -> str:
 
 
 class Host:
-    """An sshd with its own folder for claims and its own ledger."""
+    """An sshd with a separate claims directory and ledger."""
 
     def __init__(self, programs: Programs, name: str) -> None:
         self.name, self.folder, self.port = name, programs.folder / name, free_port()
@@ -95,55 +95,55 @@ class Host:
         wait_for(f"the sshd of {name}", lambda: is_open(self.port))
 
     def owner(self) -> str:
-        """The order that has the host; empty if it is free."""
+        """Returns the ID of the launch request that claimed the host, or an empty string if the host is free."""
         return next(iter(lines(self.claims / "claim")), "")
 
     def kill_agent(self) -> None:
         for line in lines(self.claims / "running"):
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(int(line.split()[1]), signal.SIGKILL)
-        # The id may go to another process.
+        # The process group ID may be reused.
         (self.claims / "running").unlink(missing_ok=True)
 
-    def orders(self) -> list[str]:
+    def requests(self) -> list[str]:
         return [line.split()[1] for line in lines(self.folder / "ledger") if line.startswith("claimed ")]
 
     def violations(self) -> list[str]:
-        """What is wrong with this host once the pool is empty."""
+        """Returns this host's invariant violations. The pool must be empty."""
         found = [f"{self.name} still has {left}" for left in ("claim", "running", "agent") if (self.claims / left).exists()]
         ledger = lines(self.folder / "ledger")
-        if ledger != [f"{what} {order}" for order in self.orders() for what in ("claimed", "ended")]:
-            found.append(f"on {self.name}, not each claim ended once before the next: {ledger}")
-        if unmatched := {one.name for one in self.claims.glob("ended/*")} ^ set(self.orders()):
+        if ledger != [f"{what} {request}" for request in self.requests() for what in ("claimed", "ended")]:
+            found.append(f"on {self.name}, claims and releases do not alternate: {ledger}")
+        if unmatched := {one.name for one in self.claims.glob("ended/*")} ^ set(self.requests()):
             found.append(f"the ledger and the ended claims of {self.name} differ by {sorted(unmatched)}")
         return found
 
 
 class CrashPoints:
-    """The folder in which replicas tell the points that they pass, and are told where to die (src/leader/crash_point.rs)."""
+    """The directory where replicas record the crash points they pass, and read the armed ones (src/leader/crash_point.rs)."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         folder.mkdir()
         self.folder = folder
         self.armed: set[str] = set()
-        self.struck: collections.Counter[str] = collections.Counter()
+        self.crashes: collections.Counter[str] = collections.Counter()
 
     def seen(self) -> set[str]:
         return {one.stem for one in self.folder.glob("*.seen")}
 
     def arm(self, times: int) -> None:
-        """Keeps each point armed until so many leaders have died there."""
+        """Keeps each crash point armed until `times` leaders have crashed there."""
         taken = {point for point in self.armed if not (self.folder / f"{point}.armed").exists()}
-        self.struck.update(taken)
+        self.crashes.update(taken)
         self.armed -= taken
         for point in self.seen() - self.armed:
-            if self.struck[point] < times:
+            if self.crashes[point] < times:
                 (self.folder / f"{point}.armed").touch()
                 self.armed.add(point)
 
 
 def fleet(folder: pathlib.Path, hosts: list[Host]) -> dict[str, Any]:
-    """One pool of these hosts, with short deadlines and with budgets that never hold back a replacement."""
+    """Returns the configuration of one pool of these hosts, with short timeouts and limits that never delay a replacement."""
     make_key(folder / "key")
     (folder / "known_hosts").write_text("".join(host.known_as for host in hosts))
     (folder / "user_data").write_text(USER_DATA)
@@ -166,12 +166,12 @@ def fleet(folder: pathlib.Path, hosts: list[Host]) -> dict[str, Any]:
 
 
 class Group:
-    """Three replicas. While it is waited on, a leader dies at each crash point once a round, and is started again."""
+    """Three replicas. During `wait_for`, a leader crashes at each crash point once per round and is restarted."""
 
     def __init__(self, programs: Programs, sections: dict[str, Any]) -> None:
         self.programs, self.points = programs, CrashPoints(programs.folder / "crash-points")
         self.round = self.deaths = 0
-        # A loopback address of its own, so that no other program takes the ports of a dead replica.
+        # A unique loopback address prevents other processes from taking a crashed replica's ports.
         high, middle, low = os.getpid().to_bytes(3, "big")
         host = f"127.{high + 1}.{middle}.{low}"
         addresses = {name: f"{host}:{18051 + index}" for index, name in enumerate(REPLICAS)}
@@ -186,7 +186,7 @@ class Group:
             cluster = {
                 "replica": name, "data_dir": name, "peer_address": peers[name], "join_key": str(programs.folder / "tls/join.key"),
                 "initial_replicas": [{"name": one, "address": address} for one, address in peers.items()],
-                # On a busy machine the default timings change leaders faster than hosts answer.
+                # On a busy machine, the default timings would change leaders faster than hosts respond.
                 "timings": {"heartbeat": "250ms", "election_min": "1s", "election_max": "2s"},
             }
             (programs.folder / f"{name}.yaml").write_text(yaml.safe_dump({"server": server, "cluster": cluster, **sections}))
@@ -197,40 +197,40 @@ class Group:
         return self.programs.start(f"{name}-{self.deaths:04}", command, NAVARCH_CRASH_POINTS=str(self.points.folder))
 
     def call(self, line: str) -> str:
-        """What the command prints; empty if it fails."""
+        """Runs a CLI command and returns its output, or an empty string if it fails."""
         command = [PROGRAM, "--server", self.servers, "--timeout", "2s", *line.split()]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         return done.stdout if done.returncode == 0 else ""
 
     def records(self) -> dict[str, str] | None:
-        """The state of each order that has not ended; none: no leader answers."""
+        """Returns the state of each live instance, or None if no leader responds."""
         listed = self.call(f"-o json instance list --pool {POOL}")
         if not listed:
             return None
         states = {one["instance_id"]: one["state"].removeprefix("INSTANCE_STATE_") for one in json.loads(listed)}
-        return {order: state for order, state in states.items() if state not in ("TERMINATED", "FAILED")}
+        return {request: state for request, state in states.items() if state not in ("TERMINATED", "FAILED")}
 
-    def wait_for(self, what: str, ask: Callable[[], Any]) -> Any:
+    def wait_for(self, what: str, condition: Callable[[], Any]) -> Any:
         until = time.monotonic() + LIMIT
         while time.monotonic() < until:
             self.points.arm(self.round)
             for name, process in self.processes.items():
                 if process.poll() is not None:
-                    assert process.returncode == -signal.SIGKILL, f"{name} ended by itself with status {process.returncode}"
+                    assert process.returncode == -signal.SIGKILL, f"{name} exited unexpectedly with status {process.returncode}"
                     self.deaths += 1
                     self.processes[name] = self.start(name)
-            if answer := ask():
+            if answer := condition():
                 return answer
             time.sleep(0.5)
         why = "\n".join(self.call(line) for line in ("status", f"explain pool {POOL}", "instance list", "events"))
-        raise SystemExit(f"FAILED: {what} did not come within {LIMIT} s\n{why}")
+        raise SystemExit(f"FAILED: timed out after {LIMIT} s waiting for {what}\n{why}")
 
     def scale(self, nodes: int) -> None:
         self.wait_for(f"the target of {nodes}", lambda: self.call(f"-o json pool scale {POOL} --nodes {nodes}"))
 
 
-def play_round(group: Group, hosts: list[Host]) -> None:
-    """From nothing to four machines, one of them killed and replaced, and to nothing."""
+def run_round(group: Group, hosts: list[Host]) -> None:
+    """Scales from 0 to 4 machines, kills one and waits for its replacement, then scales to 0."""
 
     def is_settled(count: int, without: str = "") -> bool:
         owners = [owner for host in hosts if (owner := host.owner())]
@@ -246,41 +246,41 @@ def play_round(group: Group, hosts: list[Host]) -> None:
     victim.kill_agent()
     group.wait_for(f"the replacement of {killed}", lambda: is_settled(MACHINES, without=killed))
     group.scale(0)
-    group.wait_for("the end of all claims", lambda: is_settled(0))
+    group.wait_for("release of all claims", lambda: is_settled(0))
 
 
-def judge(group: Group, hosts: list[Host]) -> None:
+def verify(group: Group, hosts: list[Host]) -> None:
     claims = collections.defaultdict(list)
     for host in hosts:
-        for order in host.orders():
-            claims[order].append(host.name)
+        for request in host.requests():
+            claims[request].append(host.name)
     lost = collections.Counter(action for host in hosts for action in lines(host.folder / "lost"))
-    seen, struck = group.points.seen(), group.points.struck
-    print(f"{group.round} rounds: {len(claims)} orders made {sum(map(len, claims.values()))} claims")
-    print(f"{group.deaths} leaders died at {len(struck)} of {len(seen)} crash points")
-    print(f"not passed again: {', '.join(sorted(seen - struck.keys())) or 'none'}")
-    print(f"answers lost: {lost['claim']} to claims, {lost['release']} to releases, {lost['look']} to looks")
-    violations = [f"{order} claimed {' and '.join(names)}" for order, names in claims.items() if len(names) > 1]
+    seen, crashes = group.points.seen(), group.points.crashes
+    print(f"{group.round} rounds: {len(claims)} launch requests made {sum(map(len, claims.values()))} claims")
+    print(f"{group.deaths} leaders died at {len(crashes)} of {len(seen)} crash points")
+    print(f"not passed again: {', '.join(sorted(seen - crashes.keys())) or 'none'}")
+    print(f"answers lost: {lost['claim']} to claims, {lost['release']} to releases, {lost['look']} to polls")
+    violations = [f"{request} claimed {' and '.join(names)}" for request, names in claims.items() if len(names) > 1]
     violations += [violation for host in hosts for violation in host.violations()]
-    if not (struck and lost["claim"] and lost["release"]):
+    if not (crashes and lost["claim"] and lost["release"]):
         violations.append("no leader died, or no answer to a claim or to a release was lost; give a longer --duration")
     if violations:
         raise SystemExit("\n".join(f"FAILED: {violation}" for violation in violations))
-    print("each order claimed one host once, and each claim ended: ok")
+    print("each launch request claimed exactly one host, and each claim was released: ok")
 
 
 def missing() -> str:
-    """What keeps this from running here."""
+    """Returns the reason why this test cannot run here, or an empty string."""
     if SSHD is None or (os.geteuid() == 0 and not os.path.isdir("/run/sshd")):
-        return "there is no sshd, or no /run/sshd; tests/peers/install.sh installs them"
+        return "missing sshd or /run/sshd; tests/peers/install.sh installs them"
     absent = [one for one in ("ssh", "ssh-keygen", "timeout", "setsid", "flock") if shutil.which(one) is None]
-    return f"there is no {', '.join(absent)}" if absent else ""
+    return f"missing {', '.join(absent)}" if absent else ""
 
 
 def seconds(text: str) -> int:
     found = re.fullmatch(r"(\d+)([smh])", text)
     if not found:
-        raise argparse.ArgumentTypeError(f"{text!r} is no duration like 90s, 10m or 1h")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a duration like 90s, 10m or 1h")
     return int(found[1]) * {"s": 1, "m": 60, "h": 3600}[found[2]]
 
 
@@ -291,7 +291,7 @@ def main() -> None:
     if reason := missing():
         print(f"SKIPPED: static hosts under faults: {reason}")
         return
-    # Agents have sessions of their own, and would outlive a run that ended without cleaning up.
+    # Agents run in separate sessions, so they would outlive a run that exits without cleanup.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     programs = Programs(pathlib.Path(tempfile.mkdtemp(prefix="navarch-hosts-")))
     hosts: list[Host] = []
@@ -299,9 +299,9 @@ def main() -> None:
         hosts += [Host(programs, f"host-{number}") for number in range(HOSTS)]
         group, begun = Group(programs, fleet(programs.folder, hosts)), time.monotonic()
         while time.monotonic() - begun < duration:
-            play_round(group, hosts)
+            run_round(group, hosts)
             print(f"round {group.round} ended after {time.monotonic() - begun:.0f} s and {group.deaths} dead leaders", flush=True)
-        judge(group, hosts)
+        verify(group, hosts)
     except BaseException:
         print(f"logs and ledgers are kept in {programs.folder}", file=sys.stderr)
         raise

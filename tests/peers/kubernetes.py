@@ -1,11 +1,8 @@
 #!/usr/bin/env python3
-"""Checks deploy/kubernetes: each manifest against the schemas of Kubernetes, strictly, what the manifests name of each
-other, and the replicas' configuration files by the program itself.
+"""Checks deploy/kubernetes: validates each manifest strictly against the Kubernetes schemas, checks the references
+between manifests, and validates the replicas' configuration files with `navarch config validate`.
 
     target/peers/bin/python tests/peers/kubernetes.py
-
-Without it a key that Kubernetes ignores, a probe of a port that is not there, or a file that the program refuses would be
-found by whoever installs it.
 """
 
 import os
@@ -18,9 +15,9 @@ import yaml
 
 ROOT = Path(__file__).resolve().parents[2]
 MANIFESTS = ROOT / "deploy" / "kubernetes"
-# The newest whose schemas are at hand, and one that is about to go out of support.
+# The newest version with available schemas, and one that is near the end of support.
 VERSIONS = ["1.37", "1.34"]
-# What the README has people make.
+# The Secrets that the README instructs users to create.
 SECRETS = {"navarch-tls", "navarch-tokens"}
 
 
@@ -30,7 +27,7 @@ def validate(files):
         subprocess.run(
             [program, "--strict", "--no-warn", "--quiet", "-k", version, *files], check=True
         )
-        print(f"kubernetes: {len(files)} files keep to the schemas of {version}")
+        print(f"kubernetes: {len(files)} files match the schemas of {version}")
 
 
 def load(files):
@@ -38,14 +35,14 @@ def load(files):
     for path in files:
         for resource in yaml.safe_load_all(path.read_text()):
             key = (resource["kind"], resource["metadata"]["name"])
-            assert key not in resources, f"{key} is there twice"
+            assert key not in resources, f"{key} is defined twice"
             assert "namespace" not in resource["metadata"], f"{key} names a namespace"
             resources[key] = resource
     return resources
 
 
 def check_names(resources):
-    """What one manifest says of another."""
+    """Checks the references between manifests."""
     stateful = resources["StatefulSet", "navarch"]["spec"]
     template = stateful["template"]
     pod, labels = template["spec"], template["metadata"]["labels"]
@@ -54,7 +51,7 @@ def check_names(resources):
     config = resources["ConfigMap", "navarch"]["data"]
 
     peers = resources["Service", stateful["serviceName"]]["spec"]
-    assert peers["clusterIP"] == "None" and peers["publishNotReadyAddresses"], "peers find nobody"
+    assert peers["clusterIP"] == "None" and peers["publishNotReadyAddresses"], "unready peers cannot be resolved"
     assert ("ServiceAccount", pod["serviceAccountName"]) in resources
     budget = resources["PodDisruptionBudget", "navarch"]["spec"]
     policy = resources["NetworkPolicy", "navarch"]["spec"]
@@ -79,7 +76,7 @@ def check_names(resources):
     named = {volumes["tls"]["secret"]["secretName"]}
     named |= {source["secretRef"]["name"] for source in container["envFrom"]}
     assert named == SECRETS, named
-    assert not any(kind == "Secret" for kind, _ in resources), "a secret is written down"
+    assert not any(kind == "Secret" for kind, _ in resources), "a manifest contains a Secret"
 
     names = [f"navarch-{ordinal}" for ordinal in range(stateful["replicas"])]
     assert sorted(config) == sorted([f"{name}.yaml" for name in names] + ["context.yaml"])
@@ -87,17 +84,17 @@ def check_names(resources):
 
 
 def check_replicas(names, config, mounts, ports, navarch):
-    """Each replica's file names its own pod, and the same group as the others'."""
+    """Checks that each replica's file names its Pod, and that all files list the same initial replicas."""
     groups = []
     for name in names:
         text = config[f"{name}.yaml"]
-        told = yaml.safe_load(text)
-        cluster, server = told["cluster"], told["server"]
+        parsed = yaml.safe_load(text)
+        cluster, server = parsed["cluster"], parsed["server"]
         host = f"{name}.navarch-peers"
         assert cluster["replica"] == name
         assert cluster["advertise_address"] == f"{host}:{ports['public']}"
         assert cluster["peer_address"] == f":{ports['peers']}"
-        assert cluster["data_dir"].startswith(mounts["data"] + "/"), "a disk's root is not empty"
+        assert cluster["data_dir"].startswith(mounts["data"] + "/"), "data_dir must be a subdirectory"
         tls = mounts["tls"]
         assert cluster["join_key"] == f"{tls}/join.key"
         assert cluster["tls"] == {
@@ -113,7 +110,7 @@ def check_replicas(names, config, mounts, ports, navarch):
         {"name": name, "address": f"{name}.navarch-peers:{ports['peers']}"} for name in names
     ]
     assert all(group == expected for group in groups), groups
-    print(f"kubernetes: the program takes the files of {', '.join(names)}")
+    print(f"kubernetes: navarch accepts the configuration of {', '.join(names)}")
 
 
 def main():
@@ -121,7 +118,7 @@ def main():
     assert files, f"no manifests in {MANIFESTS}"
     validate(files)
     parts = check_names(load(files))
-    print("kubernetes: the manifests name what is there")
+    print("kubernetes: all references between manifests are valid")
     navarch = os.environ.get("NAVARCH", ROOT / "target" / "release" / "navarch")
     check_replicas(*parts, navarch)
 

@@ -1,4 +1,4 @@
-"""What the checks beside it share: programs that they start and end, and a group of one replica."""
+"""Shared helpers for the checks in this directory: child processes and a single-replica group."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def free_port() -> int:
 
 
 class Programs:
-    """What was started here, and is ended by its id."""
+    """Tracks the processes that a check starts, so that it can terminate them."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         self.folder = folder
@@ -56,19 +56,19 @@ def is_open(port: int) -> bool:
         return one.connect_ex(("127.0.0.1", port)) == 0
 
 
-def wait_for(what: str, ask: Callable[[], Any], why: Callable[[], str] = str) -> Any:
+def wait_for(what: str, condition: Callable[[], Any], why: Callable[[], str] = str) -> Any:
     until = time.monotonic() + LIMIT
     while True:
-        answer = ask()
+        answer = condition()
         if answer:
             return answer
         if time.monotonic() > until:
-            raise SystemExit(f"FAILED: {what} did not come within {LIMIT:.0f} s\n{why()}")
+            raise SystemExit(f"FAILED: timed out after {LIMIT:.0f} s waiting for {what}\n{why()}")
         time.sleep(0.3)
 
 
 class Replica:
-    """A group of one that buys from all of them."""
+    """A single-replica group with the given providers and pools."""
 
     def __init__(self, programs: Programs, sections: str, port: int, host: str = "127.0.0.1") -> None:
         self.programs, self.address = programs, f"{host}:{port}"
@@ -82,20 +82,20 @@ class Replica:
         environment = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": SECRET, "LAMBDA_API_KEY": SECRET}
         self.process = programs.start("replica", [PROGRAM, "server", "--config", str(file), "--bootstrap"], **environment)
 
-    def ask(self, line: str) -> Any:
-        assert self.process.poll() is None, "the replica has ended"
+    def query(self, line: str) -> Any:
+        assert self.process.poll() is None, "the replica has exited"
         command = [PROGRAM, "--server", self.address, "-o", "json", *line.split()]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
         return json.loads(done.stdout) if done.returncode == 0 and done.stdout.strip() else None
 
     def explain(self, pool: str) -> str:
-        told = [f"explain pool {pool}", f"instance list --pool {pool}", "events"]
-        commands = ([PROGRAM, "--server", self.address, *line.split()] for line in told)
+        lines = [f"explain pool {pool}", f"instance list --pool {pool}", "events"]
+        commands = ([PROGRAM, "--server", self.address, *line.split()] for line in lines)
         return "\n".join(subprocess.run(one, capture_output=True, text=True, check=False).stdout for one in commands)
 
     def scale(self, pool: str, nodes: int) -> None:
-        wait_for(f"pool {pool}", lambda: self.ask(f"pool scale {pool} --nodes {nodes}"))
+        wait_for(f"pool {pool}", lambda: self.query(f"pool scale {pool} --nodes {nodes}"))
 
     def machines(self, pool: str, state: str) -> list[str]:
-        listed = self.ask(f"instance list --pool {pool} --state {state}") or []
+        listed = self.query(f"instance list --pool {pool} --state {state}") or []
         return [one["provider_ref"] for one in listed]

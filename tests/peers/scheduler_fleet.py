@@ -19,7 +19,7 @@ REPLICAS = ("r1", "r2", "r3")
 
 
 class Scheduler(Protocol):
-    """A scheduler as its users and administrators see it. Nodes are named by the id of their machine."""
+    """A scheduler as its users and administrators see it. Nodes are identified by machine ID."""
 
     page: str
     """The page under docs/ that has the configuration."""
@@ -28,53 +28,53 @@ class Scheduler(Protocol):
         """Starts an empty cluster. Returns the addresses and paths to replace in the page's configuration."""
 
     def end(self) -> None:
-        """Ends the processes that `Programs` does not know."""
+        """Stops the processes that `Programs` does not track."""
 
     def join(self, machine: str, cordoned: bool) -> None:
         """Adds the node of a machine that has booted."""
 
     def power_off(self, machine: str) -> None:
-        """Ends all that runs on the machine, without telling the scheduler."""
+        """Stops everything on the machine without notifying the scheduler."""
 
     def submit(self, job: str) -> None:
         """Submits a job for 8 GPUs, which runs until `finish`."""
 
     def running(self) -> dict[str, str]:
-        """The machine of each job that runs."""
+        """Maps each running job to its machine."""
 
     def finish(self, job: str) -> None:
-        """Lets a job end with success."""
+        """Lets a job complete successfully."""
 
     def succeeded(self) -> set[str]:
-        """The jobs that started once and ended with success."""
+        """Returns the jobs that started exactly once and succeeded."""
 
     def drains(self) -> dict[str, str]:
-        """The reason of each node's drain; empty for a node that takes work."""
+        """Maps each node to its drain reason, which is empty if the node is schedulable."""
 
     def drain(self, machine: str, reason: str) -> None:
         """Drains a node as an administrator does."""
 
     def resume(self, machine: str) -> None:
-        """Ends any drain of a node as an administrator does."""
+        """Cancels any drain of a node as an administrator would."""
 
     def shows_fault(self, machine: str) -> bool:
         """Returns true if the node is drained and shows XID 79."""
 
     def freeze(self, frozen: bool) -> None:
-        """A frozen scheduler accepts connections and does not answer."""
+        """Freezes or unfreezes the scheduler. While frozen, it accepts connections but does not respond."""
 
 
 def block(page: str, language: str) -> str:
-    """The first block of code in this language on a page under docs/."""
+    """Returns the first code block in this language from a page under docs/."""
     found = re.search(rf"```{language}\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
     assert found, f"docs/{page} has no block of {language}"
     return found[1]
 
 
-def documented_pool(page: str, places: dict[str, str]) -> dict[str, Any]:
+def documented_pool(page: str, replacements: dict[str, str]) -> dict[str, Any]:
     text = block(page, "yaml")
     assert len(text.splitlines()) <= 10, f"the configuration in docs/{page} has more than ten lines"
-    for documented, here in places.items():
+    for documented, here in replacements.items():
         assert documented in text, f"docs/{page} no longer names {documented}"
         text = text.replace(documented, here)
     return yaml.safe_load(text)["pools"][POOL]
@@ -85,7 +85,7 @@ class Group:
 
     def __init__(self, programs: Programs, cloud: str) -> None:
         self.programs, self.cloud = programs, cloud
-        # A loopback address of its own, so that no other program takes the ports of a killed replica.
+        # A unique loopback address prevents other processes from taking a killed replica's ports.
         high, middle, low = os.getpid().to_bytes(3, "big")
         host = f"127.{high + 1}.{middle}.{low}"
         self.addresses = {name: f"{host}:{18051 + index}" for index, name in enumerate(REPLICAS)}
@@ -131,11 +131,11 @@ class Group:
         assert done.returncode == 0, f"navarch {' '.join(arguments)}: {done.stdout}{done.stderr}"
         return done.stdout
 
-    def ask(self, *arguments: str) -> Any:
+    def query(self, *arguments: str) -> Any:
         return json.loads(self.run("-o", "json", *arguments))
 
     def node(self, machine: str) -> dict[str, Any]:
-        return self.ask("get", machine)
+        return self.query("get", machine)
 
     def nodes(self, status: str) -> set[str]:
         return set(self.run("-o", "name", "list", "--status", status).split())
@@ -191,7 +191,7 @@ class Machines:
             log.write("3,1,1,-;NVRM: Xid (PCI:0000:04:00): 79, pid=7, name=train, GPU has fallen off the bus.\n")
 
     def ledger(self, effect: str) -> list[dict[str, Any]]:
-        """The requests that `created` or `terminated` a machine."""
+        """Returns the ledger entries with this effect: `created` or `terminated`."""
         (file,) = self.folder.glob("*.jsonl")
         # The cloud may still be writing the last line.
         entries = (json.loads(line) for line in file.read_text().split("\n")[:-1])

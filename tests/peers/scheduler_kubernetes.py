@@ -1,4 +1,4 @@
-"""Kubernetes for schedulers.py. The test plays the kubelets, on a real API server or on the mock."""
+"""Kubernetes for schedulers.py. The test acts as the kubelets, against a real API server or the mock."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from programs import wait_for
 from cluster import ADMIN, ETCD, HOME, ROOT, Cluster
 
 NODES, PODS = "/api/v1/nodes", "/api/v1/namespaces/default/pods"
-ACCOUNTS, RIGHTS = "/api/v1/namespaces/default/serviceaccounts", "/apis/rbac.authorization.k8s.io/v1"
+ACCOUNTS, RBAC = "/api/v1/namespaces/default/serviceaccounts", "/apis/rbac.authorization.k8s.io/v1"
 GPU, TAINT, DESCRIPTION = "nvidia.com/gpu", "navarch.dev/cordoned", "kubernetes.io/description"
 LABELS = {"pool": "training"}
 
@@ -21,11 +21,11 @@ LABELS = {"pool": "training"}
 def missing() -> str:
     programs = (HOME / "bin/kube-apiserver", HOME / "bin/kube-scheduler", ETCD, "openssl")
     absent = [str(one) for one in programs if shutil.which(one) is None]
-    return f"there is no {', '.join(absent)}; tests/peers/install.sh installs what it can" if absent else ""
+    return f"missing {', '.join(absent)}; tests/peers/install.sh installs what it can" if absent else ""
 
 
 def manifest() -> dict[str, Any]:
-    """The objects that give Navarch its rights, by kind."""
+    """Returns the RBAC objects for Navarch, keyed by kind."""
     return {one["kind"]: one for one in yaml.safe_load_all((ROOT / "deploy/kubernetes/scheduler.yaml").read_text())}
 
 
@@ -33,13 +33,13 @@ class Api(Protocol):
     """An API server with a scheduler."""
 
     def serve(self) -> pathlib.Path:
-        """Starts both. Returns a kubeconfig that has only the rights of the manifest."""
+        """Starts the API server and the scheduler. Returns a kubeconfig with only the manifest's permissions."""
 
-    def ask(self, method: str, path: str, body: Any = None) -> Any:
+    def send(self, method: str, path: str, body: Any = None) -> Any:
         """Sends a request as an administrator."""
 
     def freeze(self, frozen: bool) -> None:
-        """Stops answering, or answers again."""
+        """Stops or resumes responding to requests."""
 
 
 class RealApi(Cluster):
@@ -49,12 +49,12 @@ class RealApi(Cluster):
         self.api_server()
         admin = str(self.kubeconfig("admin", ADMIN))
         self.start("kube-scheduler", "--kubeconfig", admin, "--secure-port=0", "--leader-elect=false")
-        wait_for("the default namespace", lambda: self.ask("GET", "/api/v1/namespaces/default"))
+        wait_for("the default namespace", lambda: self.send("GET", "/api/v1/namespaces/default"))
         # Pods need this account, which kube-controller-manager would create.
-        self.ask("POST", ACCOUNTS, {"metadata": {"name": "default"}})
+        self.send("POST", ACCOUNTS, {"metadata": {"name": "default"}})
         for kind, one in manifest().items():
-            self.ask("POST", ACCOUNTS if kind == "ServiceAccount" else f"{RIGHTS}/{kind.lower()}s", one)
-        token = self.ask("POST", f"{ACCOUNTS}/navarch-scheduler/token", {"spec": {}})
+            self.send("POST", ACCOUNTS if kind == "ServiceAccount" else f"{RBAC}/{kind.lower()}s", one)
+        token = self.send("POST", f"{ACCOUNTS}/navarch-scheduler/token", {"spec": {}})
         return self.kubeconfig("navarch", token["status"]["token"])
 
     def freeze(self, frozen: bool) -> None:
@@ -93,55 +93,56 @@ class Kubernetes:
     def join(self, machine: str, cordoned: bool) -> None:
         name, resources = f"gpu-{machine}", {"cpu": "8", "memory": "64Gi", "pods": "110", GPU: "8"}
         taints = [{"key": TAINT, "effect": "NoSchedule"}] if cordoned else []
-        self.api.ask("POST", NODES, {
+        self.api.send("POST", NODES, {
             "apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": LABELS},
             "spec": {"providerID": f"fake:///zone/{machine}", "taints": taints},
             "status": {"capacity": resources, "allocatable": resources, "conditions": [{"type": "Ready", "status": "True"}]},
         })
-        # Neither Pod may keep the machine. Navarch has to evict the second one.
-        self.api.ask("POST", PODS, pod(f"plugin-{machine}", ("apps/v1", "DaemonSet"), {}, nodeName=name))
-        self.api.ask("POST", PODS, pod(f"dns-{machine}", ("apps/v1", "ReplicaSet"), {}, nodeName=name))
+        # Neither Pod may block the machine's termination. Navarch has to evict the second one.
+        self.api.send("POST", PODS, pod(f"plugin-{machine}", ("apps/v1", "DaemonSet"), {}, nodeName=name))
+        self.api.send("POST", PODS, pod(f"dns-{machine}", ("apps/v1", "ReplicaSet"), {}, nodeName=name))
         # The API server taints a new node as not ready. kube-controller-manager would remove that taint.
-        self.api.ask("PATCH", f"{NODES}/{name}", {"spec": {"taints": taints}})
+        self.api.send("PATCH", f"{NODES}/{name}", {"spec": {"taints": taints}})
 
     def power_off(self, machine: str) -> None:
-        assert not self.api.ask("GET", f"{PODS}/dns-{machine}"), f"{machine} was terminated before its Pod was evicted"
+        assert not self.api.send("GET", f"{PODS}/dns-{machine}"), f"{machine} was terminated before its Pod was evicted"
 
     def submit(self, job: str) -> None:
-        self.api.ask("POST", PODS, pod(job, ("batch/v1", "Job"), {GPU: "8"}, nodeSelector=LABELS, restartPolicy="Never"))
+        self.api.send("POST", PODS, pod(job, ("batch/v1", "Job"), {GPU: "8"}, nodeSelector=LABELS, restartPolicy="Never"))
 
     def running(self) -> dict[str, str]:
-        """Also starts bound Pods and ends evicted Pods, as their kubelets would."""
+        """Maps each running job to its machine. Also starts bound Pods and deletes evicted Pods, as a kubelet would."""
         jobs = {}
-        for one in self.api.ask("GET", f"{PODS}?fieldSelector=spec.nodeName!=,status.phase!=Succeeded")["items"]:
+        for one in self.api.send("GET", f"{PODS}?fieldSelector=spec.nodeName!=,status.phase!=Succeeded")["items"]:
             name, owner = one["metadata"]["name"], one["metadata"]["ownerReferences"][0]["kind"]
             if "deletionTimestamp" in one["metadata"]:
                 assert owner == "ReplicaSet", f"Pod {name} of a {owner} was evicted"
-                self.api.ask("DELETE", f"{PODS}/{name}?gracePeriodSeconds=0")
+                self.api.send("DELETE", f"{PODS}/{name}?gracePeriodSeconds=0")
             elif one["status"]["phase"] == "Pending":
-                self.api.ask("PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Running"}})
+                self.api.send("PATCH", f"{PODS}/{name}/status", {"status": {"phase": "Running"}})
             if owner == "Job":
                 jobs[name] = one["spec"]["nodeName"].removeprefix("gpu-")
         return jobs
 
     def finish(self, job: str) -> None:
-        self.api.ask("PATCH", f"{PODS}/{job}/status", {"status": {"phase": "Succeeded"}})
+        self.api.send("PATCH", f"{PODS}/{job}/status", {"status": {"phase": "Succeeded"}})
 
     def succeeded(self) -> set[str]:
-        return {one["metadata"]["name"] for one in self.api.ask("GET", f"{PODS}?fieldSelector=status.phase=Succeeded")["items"]}
+        pods = self.api.send("GET", f"{PODS}?fieldSelector=status.phase=Succeeded")["items"]
+        return {one["metadata"]["name"] for one in pods}
 
     def drains(self) -> dict[str, str]:
-        return {one["metadata"]["name"].removeprefix("gpu-"): drain_reason(one) for one in self.api.ask("GET", NODES)["items"]}
+        return {one["metadata"]["name"].removeprefix("gpu-"): drain_reason(one) for one in self.api.send("GET", NODES)["items"]}
 
     def drain(self, machine: str, reason: str) -> None:
         patch = {"metadata": {"annotations": {DESCRIPTION: reason}}, "spec": {"unschedulable": True}}
-        self.api.ask("PATCH", f"{NODES}/gpu-{machine}", patch)
+        self.api.send("PATCH", f"{NODES}/gpu-{machine}", patch)
 
     def resume(self, machine: str) -> None:
-        self.api.ask("PATCH", f"{NODES}/gpu-{machine}", {"spec": {"unschedulable": None, "taints": None}})
+        self.api.send("PATCH", f"{NODES}/gpu-{machine}", {"spec": {"unschedulable": None, "taints": None}})
 
     def shows_fault(self, machine: str) -> bool:
-        node = self.api.ask("GET", f"{NODES}/gpu-{machine}")
+        node = self.api.send("GET", f"{NODES}/gpu-{machine}")
         conditions = {one["type"]: one["status"] for one in node["status"]["conditions"]}
         return "XID 79" in drain_reason(node) and conditions == {"Ready": "True", "NavarchHealthy": "False"}
 

@@ -31,8 +31,8 @@ MERGE, STRATEGIC = "application/merge-patch+json", "application/strategic-merge-
 PAGE = 7
 
 
-class Refusal(Exception):
-    """An error answer."""
+class ApiError(Exception):
+    """An API error response."""
 
     def __init__(self, code: int, reason: str, message: str, **details: str) -> None:
         super().__init__(message)
@@ -43,7 +43,7 @@ class Refusal(Exception):
 
 @functools.cache
 def validator(kind: str) -> Any:
-    """Kept, because `kubernetes_validate.validate` reads all definitions again for each object."""
+    """Returns a cached validator, because `kubernetes_validate.validate` reloads all definitions for each object."""
     folder = importlib.resources.files("kubernetes_validate") / "kubernetes-json-schema/v1.34.0-local-strict"
     definitions = json.loads((folder / "_definitions.json").read_text())
     return jsonschema.Draft202012Validator({**definitions, "$ref": f"#/$defs/io.k8s.api.{kind}"})
@@ -51,11 +51,11 @@ def validator(kind: str) -> Any:
 
 def validate(kind: str, value: Object) -> None:
     for error in validator(kind).iter_errors(value):
-        raise Refusal(422, "Invalid", f"{kind}: {error.json_path}: {error.message}")
+        raise ApiError(422, "Invalid", f"{kind}: {error.json_path}: {error.message}")
 
 
 def merged(old: Any, patch: Any, strategic: bool = False) -> Any:
-    """A JSON merge patch. A strategic one merges conditions by their type, too."""
+    """Applies a JSON merge patch. A strategic merge also merges conditions by type."""
     if not isinstance(patch, dict):
         return patch
     new = dict(old) if isinstance(old, dict) else {}
@@ -74,7 +74,7 @@ def selected(one: Object, selector: str) -> bool:
     for term in filter(None, selector.split(",")):
         field, operator, value = re.split("(!=|==?)", term)
         if field not in ("metadata.name", "spec.nodeName", "status.phase"):
-            raise Refusal(400, "BadRequest", f"field label not supported: {field}")
+            raise ApiError(400, "BadRequest", f"field label not supported: {field}")
         part, key = field.split(".")
         if (one[part].get(key, "") == value) == (operator == "!="):
             return False
@@ -91,7 +91,7 @@ class Store:
 
     def get(self, kind: str, name: str) -> Object:
         if name not in self.objects[kind]:
-            raise Refusal(404, "NotFound", f'{kind} "{name}" not found', kind=kind, name=name)
+            raise ApiError(404, "NotFound", f'{kind} "{name}" not found', kind=kind, name=name)
         return self.objects[kind][name]
 
     def put(self, kind: str, one: Object) -> Object:
@@ -115,10 +115,10 @@ class Store:
 
     def patch(self, kind: str, old: Object, part: str | None, patch: Object, media: str) -> Object:
         if media not in (MERGE, STRATEGIC):
-            raise Refusal(415, "UnsupportedMediaType", f"{media} is not a patch format")
+            raise ApiError(415, "UnsupportedMediaType", f"{media} is not a patch format")
         new = merged(old, patch, media == STRATEGIC)
         if new["metadata"]["resourceVersion"] != old["metadata"]["resourceVersion"]:
-            raise Refusal(409, "Conflict", "the object has been modified")
+            raise ApiError(409, "Conflict", "the object has been modified")
         kept = "spec" if part == "status" else "status"
         return self.put(kind, {**new, kept: old[kept]})
 
@@ -160,10 +160,10 @@ class Store:
 
 
 def route(target: str) -> tuple[Any, ...]:
-    """The kind, name and subresource in a request's path."""
+    """Returns the kind, name and subresource in a request's path."""
     found = PATH.fullmatch(target.partition("?")[0])
     if not found:
-        raise Refusal(400, "BadRequest", f"the mock does not serve {target}")
+        raise ApiError(400, "BadRequest", f"the mock does not serve {target}")
     return found.groups()
 
 
@@ -176,7 +176,7 @@ class MockApi(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.folder, self.store, self.lock, self.awake = folder, Store(), threading.Lock(), threading.Event()
         self.rules = manifest()["ClusterRole"]["rules"]
-        self.complaints: list[str] = []
+        self.errors: list[str] = []
 
     def serve(self) -> pathlib.Path:
         self.awake.set()
@@ -191,12 +191,12 @@ class MockApi(ThreadingHTTPServer):
 
     def authorize(self, method: str, target: str, authorization: str) -> None:
         if authorization != f"Bearer {PROVIDER}":
-            raise Refusal(401, "Unauthorized", "Unauthorized")
+            raise ApiError(401, "Unauthorized", "Unauthorized")
         kind, name, part = route(target)
         verb = {"GET": "get" if name else "list", "POST": "create"}.get(method, method.lower())
         resource = f"{kind}/{part}" if part else kind
         if not any(resource in rule["resources"] and verb in rule["verbs"] for rule in self.rules):
-            raise Refusal(403, "Forbidden", f'User "navarch" cannot {verb} resource "{resource}"')
+            raise ApiError(403, "Forbidden", f'User "navarch" cannot {verb} resource "{resource}"')
 
     def answer(self, method: str, target: str, body: Any, media: str) -> Object:
         with self.lock:
@@ -204,11 +204,11 @@ class MockApi(ThreadingHTTPServer):
             self.store.schedule()
             return answer
 
-    def ask(self, method: str, path: str, body: Any = None) -> Any:
-        assert not self.complaints, f"the mock refused requests of Navarch: {self.complaints}"
+    def send(self, method: str, path: str, body: Any = None) -> Any:
+        assert not self.errors, f"the mock refused requests of Navarch: {self.errors}"
         try:
             return self.answer(method, path, body, MERGE)
-        except Refusal as refusal:
+        except ApiError as refusal:
             if refusal.code == 404:
                 return None
             raise
@@ -230,10 +230,10 @@ class Handler(BaseHTTPRequestHandler):
             self.server.authorize(self.command, self.path, self.headers.get("authorization", ""))
             answer = self.server.answer(self.command, self.path, body, self.headers.get("content-type", ""))
             code = 201 if self.command == "POST" else 200
-        except Refusal as refusal:
+        except ApiError as refusal:
             code, answer = refusal.code, refusal.status
             if code not in (404, 409):
-                self.server.complaints.append(f"{self.command} {self.path}: {refusal}")
+                self.server.errors.append(f"{self.command} {self.path}: {refusal}")
         text = json.dumps(answer).encode()
         # The caller may have timed out, or been killed.
         with contextlib.suppress(ConnectionError):

@@ -1,4 +1,4 @@
-"""A real Slurm for schedulers.py, by slurm.sh. Each machine has a network namespace on a bridge."""
+"""A real Slurm cluster for schedulers.py, run by slurm.sh. Each machine has a network namespace on a bridge."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ from cluster import ROOT, run
 
 SCRIPT = str(ROOT / "tests/peers/slurm.sh")
 BRIDGE, NETWORK = "machines", "10.213.78"
-# The story runs under this command, so that the bridge and the machines' namespaces end with it.
+# The scenario runs under this command, so that the bridge and the machines' namespaces are removed when it exits.
 ISOLATED = ("unshare", "--net", "--mount")
-# New nodes get jobs soon, `squeue` keeps ended jobs, and Slurm waits for a slow node as long as it does by default.
+# These settings schedule jobs on new nodes quickly, keep finished jobs in `squeue`, and restore the default node timeout.
 SETTINGS = "SchedulerParameters=sched_interval=2,batch_sched_delay=0\nMinJobAge=3600\nSlurmdTimeout=300"
 JOB = 'echo "$SLURMD_NODENAME" >>jobs/{0}.started; until [ -e jobs/{0}.finish ]; do sleep 0.5; done'
 
@@ -26,10 +26,10 @@ JOB = 'echo "$SLURMD_NODENAME" >>jobs/{0}.started; until [ -e jobs/{0}.finish ];
 def missing() -> str:
     absent = [one for one in ("ip", "unshare", "nsenter", "chroot", "mount") if shutil.which(one) is None]
     if absent:
-        return f"there is no {', '.join(absent)}"
-    said = subprocess.run([SCRIPT, "missing"], capture_output=True, text=True, check=True).stdout
-    if said:
-        return said.strip().removeprefix("SKIPPED: ") + " (slurmctld, slurmd, slurmrestd, munged)"
+        return f"missing {', '.join(absent)}"
+    output = subprocess.run([SCRIPT, "missing"], capture_output=True, text=True, check=True).stdout
+    if output:
+        return output.strip().removeprefix("SKIPPED: ") + " (slurmctld, slurmd, slurmrestd, munged)"
     probe = [*ISOLATED, "sh", "-c", "ip link add type bridge && ip link add type veth"]
     allowed = subprocess.run(probe, capture_output=True, check=False).returncode == 0
     return "" if allowed else "this machine allows no network namespace with a bridge and veth pairs"
@@ -48,7 +48,7 @@ class Slurm:
     def begin(self) -> dict[str, str]:
         run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", "/run/netns")
         run("ip", "link", "set", "lo", "up")
-        # Without a fixed address the bridge would take another one when a machine joins or leaves.
+        # Without a fixed MAC address, the bridge's address would change when a machine joins or leaves.
         run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:01", "up", "type", "bridge")
         run("ip", "address", "add", f"{NETWORK}.1/24", "dev", BRIDGE)
         run(SCRIPT, "start", str(self.folder), f"{NETWORK}.1", env={**os.environ, "SLURM_SH_CONF": SETTINGS})

@@ -1,4 +1,4 @@
-"""The story of schedulers.py, which is the same for every scheduler. A job runs until the story finishes it."""
+"""The scenario that schedulers.py runs against every scheduler. Each job runs until the scenario finishes it."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ from scheduler_fleet import POOL, Group, Machines, Scheduler
 
 # A drain on one side has to show on the other side within this many seconds.
 SEEN_WITHIN = 10.0
-# How long the story watches for something that must not happen. Scale-down runs at least every 5 seconds.
+# Seconds to watch for something that must not happen. Scale-down runs at least every 5 seconds.
 WATCH = 6.0
 
 
 class Story:
-    """From an empty cluster to `size` machines and back."""
+    """Scales an empty cluster to `size` machines and back."""
 
     def __init__(self, name: str, group: Group, scheduler: Scheduler, jobs: int, size: int) -> None:
         self.name, self.group, self.scheduler, self.size = name, group, scheduler, size
@@ -25,8 +25,8 @@ class Story:
         # The machine of each job that has started.
         self.placed: dict[str, str] = {}
         self.finished: set[str] = set()
-        # The reason of each drain by a person that has to stay.
-        self.by_hand: dict[str, str] = {}
+        # Maps each manually drained machine to its drain reason, which must be preserved.
+        self.manual_drains: dict[str, str] = {}
         self.begun = time.monotonic()
 
     def play(self) -> None:
@@ -35,24 +35,24 @@ class Story:
         self.drain_from_both_sides(ours, theirs)
         self.replace_after_its_job(broken)
         self.empty_the_queue(busy)
-        self.silence()
+        self.freeze_scheduler()
         self.shrink(ours, theirs, busy)
         self.audit([ours, theirs, broken])
 
-    def say(self, text: str) -> None:
+    def log(self, text: str) -> None:
         print(f"{self.name}: {time.monotonic() - self.begun:3.0f} s: {text}", flush=True)
 
     def step(self) -> None:
-        """Boots and ends machines, and checks what has to hold at all times."""
+        """Boots and powers off machines to match the cloud, and checks the invariants."""
         self.machines.follow_cloud()
         running = self.scheduler.running()
         self.placed = {**running, **self.placed}
         for job, machine in self.unfinished().items():
             assert running.get(job) == machine, f"{job} was killed on {machine}"
             assert machine in self.machines.agents, f"{machine} was terminated while {job} ran"
-        drains = self.scheduler.drains() if self.by_hand else {}
-        for machine, reason in self.by_hand.items():
-            assert reason in drains.get(machine, ""), f"{machine} lost a person's drain ({reason}): {drains}"
+        drains = self.scheduler.drains() if self.manual_drains else {}
+        for machine, reason in self.manual_drains.items():
+            assert reason in drains.get(machine, ""), f"{machine} lost its manual drain ({reason}): {drains}"
 
     def wait(self, what: str, condition: Callable[[], Any]) -> None:
         def holds() -> Any:
@@ -70,14 +70,14 @@ class Story:
         act()
         self.wait(what, seen)
         took = time.monotonic() - begun
-        self.say(f"{what} after {took:.1f} s")
+        self.log(f"{what} after {took:.1f} s")
         assert took <= SEEN_WITHIN, f"{what} after {took:.1f} s; the limit is {SEEN_WITHIN:.0f} s"
 
     def unfinished(self) -> dict[str, str]:
         return {job: machine for job, machine in self.placed.items() if job not in self.finished}
 
     def job_on(self, machine: str) -> str:
-        (job,) = (job for job, place in self.unfinished().items() if place == machine)
+        (job,) = (job for job, host in self.unfinished().items() if host == machine)
         return job
 
     def finish(self, job: str) -> None:
@@ -85,7 +85,7 @@ class Story:
         self.scheduler.finish(job)
 
     def drain(self, machine: str, reason: str) -> None:
-        """Runs `navarch drain` while the machines go on, because kubelets have to end evicted Pods."""
+        """Runs `navarch drain` in the background, because the simulated kubelets must keep deleting evicted Pods."""
         command = self.group.begin("drain", machine, "--reason", reason)
         self.wait("the end of navarch drain", lambda: command.poll() is not None)
         assert command.returncode == 0, f"navarch drain {machine} failed; see drain.log"
@@ -99,10 +99,10 @@ class Story:
         assert self.only() and not self.machines.ledger("created"), "the cluster is not empty"
         for job in self.jobs:
             self.scheduler.submit(job)
-        wait_for("the first purchase", lambda: self.machines.ledger("created"))
+        wait_for("the first launch", lambda: self.machines.ledger("created"))
         self.group.kill_leader()
         self.wait("a job on each machine", lambda: len(self.placed) == self.size and len(self.group.nodes("active")) == self.size)
-        self.say(f"{len(self.jobs)} jobs submitted, leader killed, {self.size} machines joined and run jobs")
+        self.log(f"{len(self.jobs)} jobs submitted, leader killed, {self.size} machines joined and run jobs")
 
     def drain_from_both_sides(self, ours: str, theirs: str) -> None:
         group, scheduler = self.group, self.scheduler
@@ -119,7 +119,7 @@ class Story:
             lambda: scheduler.drain(theirs, "new cables"),
             lambda: "new cables" in group.node(theirs)["cordoned_in_scheduler"],
         )
-        self.by_hand = {ours: "loud fan", theirs: "new cables"}
+        self.manual_drains = {ours: "loud fan", theirs: "new cables"}
         # Neither of these commands may replace the administrator's reason or end that drain.
         self.drain(theirs, "a second opinion")
         group.run("uncordon", theirs)
@@ -138,7 +138,7 @@ class Story:
         self.wait("the removal of the broken node", lambda: broken not in self.scheduler.drains())
         self.wait("a job on the replacement", lambda: len(self.unfinished()) == self.size)
         self.wait("the replacement's agent", lambda: len(self.group.nodes("active")) == self.size - 1)
-        self.say(f"XID 79, leader killed, machine replaced after {job}")
+        self.log(f"XID 79, leader killed, machine replaced after {job}")
 
     def empty_the_queue(self, busy: str) -> None:
         """Finishes all jobs but the one on `busy`. A manual target keeps the idle machines for the next part."""
@@ -149,54 +149,56 @@ class Story:
             for job in others & self.unfinished().keys():
                 self.finish(job)
         self.wait("the end of the jobs", lambda: self.scheduler.succeeded() == others)
-        self.say(f"{len(others)} jobs ended")
+        self.log(f"{len(others)} jobs ended")
 
-    def silence_in_status(self) -> str:
-        why = self.group.ask("pool", "get", POOL)["scale_down_held"]
+    def scale_down_hold_reason(self) -> str:
+        why = self.group.query("pool", "get", POOL)["scale_down_held"]
         rows = [line for line in self.group.run("status").splitlines() if line.startswith(POOL)]
         return why if any(why in row for row in rows) else ""
 
-    def silence(self) -> None:
-        """The pool is above its target and has idle machines, so only the silence keeps them."""
+    def freeze_scheduler(self) -> None:
+        """The pool is above its target and has idle machines, which must be kept while the scheduler is unresponsive."""
         before = (self.machines.ledger("terminated"), self.group.nodes("active"))
         self.scheduler.freeze(True)
         try:
-            why = wait_for("the silence in navarch status", self.silence_in_status)
+            why = wait_for("the scale-down hold in navarch status", self.scale_down_hold_reason)
             self.group.scale(self.size - 1, "1s")
             time.sleep(WATCH)
             after = (self.machines.ledger("terminated"), self.group.nodes("active"))
-            assert after == before, f"a machine was drained or terminated while the scheduler was silent: {after}"
+            assert after == before, f"a machine was drained or terminated while the scheduler was unresponsive: {after}"
         finally:
             self.scheduler.freeze(False)
-        self.say(f"silent scheduler: nothing terminated, and status says: {why}")
+        self.log(f"unresponsive scheduler: nothing terminated, and status shows: {why}")
 
     def shrink(self, ours: str, theirs: str, busy: str) -> None:
         group, job = self.group, self.job_on(busy)
-        self.wait("the end of the idle machines", lambda: self.only(ours, theirs, busy))
-        assert not group.ask("pool", "get", POOL)["scale_down_held"], "the note of the silence stays"
-        self.say("idle machines terminated; the busy one and both that people drained stay")
-        self.by_hand = {}
+        self.wait("termination of the idle machines", lambda: self.only(ours, theirs, busy))
+        assert not group.query("pool", "get", POOL)["scale_down_held"], "the scale-down hold was not cleared"
+        self.log("idle machines terminated; the busy one and both manually drained ones remain")
+        self.manual_drains = {}
         group.run("uncordon", ours)
         self.scheduler.resume(theirs)
-        self.wait("the end of the resumed machines", lambda: self.only(busy))
+        self.wait("termination of the resumed machines", lambda: self.only(busy))
         group.scale(0, "1h")
         self.wait("the last machine's drain", lambda: self.scheduler.drains()[busy])
         self.wait("a pool that names its last job", lambda: job in group.run("explain", "pool", POOL))
         group.scale(1, "1s")
         self.wait("the end of the last machine's drain", lambda: not self.scheduler.drains()[busy])
-        self.say(f"a target of 0 waited for {job}")
+        self.log(f"a target of 0 waited for {job}")
         self.finish(job)
         self.wait("an empty pool and an empty cluster", self.only)
 
     def job_outlives_its_agent(self) -> None:
-        """Begins and ends with an empty pool. Three machines, because a fleet of two waits longer for a silent node."""
+        """Starts and ends with an empty pool. Uses three machines, because a fleet of two waits longer for an unresponsive
+        node.
+        """
         group, job = self.group, "unattended"
         group.scale(3, "1h")
         self.scheduler.submit(job)
         self.wait("a job, and three nodes", lambda: job in self.unfinished() and len(group.nodes("active")) == 3)
         machine = self.placed[job]
         self.machines.agents[machine].kill()
-        # The heartbeat timeout alone would take most of one wait.
+        # Sleep first, because the heartbeat timeout would use up most of the wait's time limit.
         time.sleep(60)
         self.wait("the alert", lambda: "reports it as alive" in group.run("events", "--kind", "alert-firing", "--since", "0"))
         self.wait("the cordon in the scheduler", lambda: self.scheduler.drains()[machine])
@@ -209,11 +211,11 @@ class Story:
         assert not is_restarted(), group.run("explain", "node", machine)
         self.finish(job)
         self.wait("the restart of the idle machine", is_restarted)
-        self.say("ok: a machine without its agent was restarted only after its job")
+        self.log("ok: a machine without its agent was restarted only after its job")
         group.scale(0, "1h")
         self.wait("an empty pool and an empty cluster", self.only)
 
-    def spare_steps_in(self, pool: dict[str, Any]) -> None:
+    def spare_is_activated(self, pool: dict[str, Any]) -> None:
         """Begins with an empty pool. Machines join cordoned, as docs/spares.md advises."""
         self.machines.cordoned = True
         self.group.scale(1, "1h")
@@ -227,7 +229,7 @@ class Story:
         self.wait("the spare's reason in the scheduler", lambda: "spare" in self.scheduler.drains().get(spare, ""))
         self.timed("XID 79 resumes the spare", lambda: self.machines.lose_gpu(working), lambda: not self.scheduler.drains()[spare])
         self.wait("a job on the spare", lambda: spare in self.unfinished().values())
-        self.say("ok: the spare got a job only after the fault")
+        self.log("ok: the spare got a job only after the fault")
 
     def audit(self, drained: list[str]) -> None:
         assert self.scheduler.succeeded() == set(self.jobs), f"only these jobs succeeded: {self.scheduler.succeeded()}"
@@ -237,5 +239,5 @@ class Story:
         assert len(created) == len({one["idempotency_key"] for one in created}) == self.size + 1, created
         assert sorted(one["instance_id"] for one in created) == sorted(one["instance_id"] for one in ended), ended
         assert max(one["live_by_pool"][POOL] for one in created) == self.size, created
-        self.say(f"ok: {len(self.jobs)} jobs succeeded, none killed; {len(created)} machines, each bought once and terminated; "
+        self.log(f"ok: {len(self.jobs)} jobs succeeded, none killed; {len(created)} machines, each launched once and terminated; "
                  f"no node left; {self.group.kills} leaders killed")

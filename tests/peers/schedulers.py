@@ -1,8 +1,8 @@
-"""Has a pool follow the queue of a real Slurm, a mock of Kubernetes, and a real Kubernetes, side by side.
+"""Tests that a pool scales with the job queue of a real Slurm, a mock Kubernetes and a real Kubernetes, concurrently.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/schedulers.py [--short] [SCHEDULER...]
 
-The pool is the one of docs/slurm.md or docs/kubernetes.md. scheduler_story.py has what happens to it.
+The pool's configuration comes from docs/slurm.md or docs/kubernetes.md. The scenario is in scheduler_story.py.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def play(name: str, short: bool, programs: Programs) -> None:
         story.play()
         if not short:
             story.job_outlives_its_agent()
-            story.spare_steps_in(pool)
+            story.spare_is_activated(pool)
     except BaseException:
         for log in sorted([*programs.folder.glob("*.log"), *programs.folder.glob("slurm/*.log")]):
             print(f"== {name}: {log.name}\n{log.read_text(errors='replace')[-1000:]}", file=sys.stderr)
@@ -52,14 +52,14 @@ def play(name: str, short: bool, programs: Programs) -> None:
             print(f"== {name}: the group\n{group.explain()}", file=sys.stderr)
         raise
     finally:
-        # SIGKILL, because kube-apiserver waits long for an etcd that has ended, and `unshare` ignores SIGTERM.
+        # Use SIGKILL, because kube-apiserver shuts down slowly after etcd has exited, and `unshare` ignores SIGTERM.
         for process in programs.started:
             process.kill()
         programs.end()
         scheduler.end()
 
 
-def side_by_side(names: list[str], short: bool) -> None:
+def run_concurrently(names: list[str], short: bool) -> None:
     stories = {}
     for name in names:
         if reason := MISSING[name]():
@@ -84,7 +84,7 @@ def main() -> None:
         with tempfile.TemporaryDirectory(prefix="navarch-schedulers-") as folder:
             play(arguments.play, arguments.short, Programs(pathlib.Path(folder)))
     else:
-        side_by_side(arguments.names or list(MISSING), arguments.short)
+        run_concurrently(arguments.names or list(MISSING), arguments.short)
 
 
 if __name__ == "__main__":

@@ -1,13 +1,13 @@
 #!/bin/sh
-# Slurm clusters for tests, of the root file system that install.sh unpacks. Any number run side by side; root only.
+# Runs Slurm test clusters from the root file system that install.sh unpacks. Several can run concurrently. Needs root.
 #
-#   slurm.sh missing                          says "SKIPPED: why" if none can run here, else nothing
+#   slurm.sh missing                          prints "SKIPPED: reason" if Slurm cannot run here
 #   slurm.sh start FOLDER ADDRESS             starts slurmctld and slurmrestd on an address of this host, and writes
 #                                             FOLDER/url (of slurmrestd) and FOLDER/jwt.key; logs are in FOLDER, too
-#   slurm.sh machine FOLDER NAME ID [NETNS]   is a machine that joins as node NAME until it is killed (SIGKILL), with 8
+#   slurm.sh machine FOLDER NAME ID [NETNS]   runs a machine as node NAME until it is killed (SIGKILL), with 8
 #                                             GPUs that are empty files; one for each network namespace
-#   slurm.sh run FOLDER COMMAND...            sbatch, squeue, scontrol, scancel ... in FOLDER
-#   slurm.sh stop FOLDER                      ends all of that, jobs included
+#   slurm.sh run FOLDER COMMAND...            runs sbatch, squeue, scontrol, scancel ... in FOLDER
+#   slurm.sh stop FOLDER                      stops the cluster, its machines and its jobs
 #
 # Partition `train` has the machines, and 8 nodes in state FUTURE, so that jobs can wait while there is no machine:
 #
@@ -16,7 +16,7 @@
 # `start` adds the lines in the variable SLURM_SH_CONF to slurm.conf, and `machine` adds SLURM_SH_NODE to its `--conf`.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)/target/peers/slurm
-verb=${1:?see the head of this file}
+verb=${1:?see the usage in this file}
 [ "$verb" = missing ] || folder=$(cd "${2:?no folder}" && pwd)
 
 free_port() {
@@ -28,8 +28,8 @@ listens() {
     grep -qs "^ *[0-9]*: [0-9A-F]*:$(printf %04X "$1") " /proc/net/tcp /proc/net/tcp6
 }
 
-# Mounts and processes end with the one that is executed here.
-apart() {
+# Runs a command in new namespaces, whose mounts and processes are removed when it exits.
+isolated() {
     exec unshare --mount --uts --pid --fork --kill-child sh "$0" inside "$folder" "$@"
 }
 
@@ -72,7 +72,7 @@ END
 case $verb in
 missing)
     if [ "$(id -u)" != 0 ]; then
-        echo "SKIPPED: Slurm for tests takes root"
+        echo "SKIPPED: Slurm for tests requires root"
     elif [ ! -x "$root/usr/sbin/slurmctld" ]; then
         echo "SKIPPED: no $root; tests/peers/install.sh unpacks it"
     elif ! unshare --mount --uts --pid --fork true 2>/dev/null; then
@@ -82,7 +82,7 @@ missing)
 start)
     configure "${3:?no address}"
     port=$(free_port)
-    (apart control "$3" sh -c "munged --force --key-file=/s/munge.key --socket=/s/munge.sock \
+    (isolated control "$3" sh -c "munged --force --key-file=/s/munge.key --socket=/s/munge.sock \
         --pid-file=/s/munged.pid --log-file=/s/munged.log --seed-file=/s/munged.seed && slurmctld &&
         SLURM_JWT=daemon SLURMRESTD_SECURITY=disable_user_check exec slurmrestd -a rest_auth/jwt -s slurmctld $3:$port") \
         </dev/null >"$folder/slurmrestd.log" 2>&1 &
@@ -105,16 +105,16 @@ machine)
     if [ -n "${5-}" ] && [ -z "${SLURM_SH_ENTERED-}" ]; then
         SLURM_SH_ENTERED=1 exec nsenter --net="/run/netns/$5" sh "$0" "$@"
     fi
-    # Slurm calls it back where its first call comes from.
+    # slurmctld connects back to the source address of the node's first request.
     control=$(sed -n 's/^SlurmctldHost=control(\(.*\))/\1/p' "$folder/slurm.conf")
     address=$(ip -4 route get "$control" | sed -n 's/.* src \([0-9.]*\).*/\1/p')
-    apart "$3" "$address" slurmd -D -Z -N "$3" --instance-id="$4" \
+    isolated "$3" "$address" slurmd -D -Z -N "$3" --instance-id="$4" \
         --conf "CPUs=8 RealMemory=1000 Gres=gpu:h100:8 Feature=training${SLURM_SH_NODE:+ $SLURM_SH_NODE}"
     ;;
 inside)
     name=$3 address=$4
     shift 4
-    # By NoInAddrAny both daemons listen only where their host's name leads.
+    # With NoInAddrAny, both daemons listen only on the address that the host name resolves to.
     hostname "$name"
     printf '127.0.0.1 localhost\n%s %s\n' "$address" "$name" >"$folder/machines/$name.hosts"
     mount --bind "$root" "$root"
@@ -135,7 +135,7 @@ run)
 stop)
     for file in "$folder"/machines/*.pid "$folder/cluster.pid"; do
         pid=$(cat "$file" 2>/dev/null) || continue
-        # The number may be another's by now.
+        # The PID may have been reused by another process.
         if grep -qsF "$folder" "/proc/$pid/cmdline"; then kill -KILL "$pid"; fi
         rm "$file"
     done

@@ -1,8 +1,8 @@
-"""Watches the fleet's page of a replica on this machine as so many browsers do, and says what that costs the replica.
+"""Simulates browsers that watch a local replica's fleet page, and prints the CPU cost for the replica.
 
     python3 tests/peers/viewers.py PORT PROCESS VIEWERS SECONDS
 
-PROCESS is the replica's process id. It first looks at the replica without viewers, as long.
+PROCESS is the replica's process ID. The baseline is measured first, without viewers, for the same duration.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 
-# As often as the pages' script asks.
+# Seconds between requests, matching the web UI's refresh interval.
 EVERY = 3.0
 
 
@@ -56,7 +56,7 @@ def main() -> None:
     watched = seconds_used(process) - before
     share = 100 * (watched - alone) / seconds
     print(f"{len(took)} pages of {max(sizes) >> 10} KiB, p50 {statistics.median(took) * 1000:.0f} ms, max {max(took) * 1000:.0f} ms")
-    print(f"{viewers} viewers take {share:.1f} % of a core beside {100 * alone / seconds:.1f} %")
+    print(f"{viewers} viewers use {share:.1f} % of a core above a baseline of {100 * alone / seconds:.1f} %")
 
 
 if __name__ == "__main__":

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Holds a build to what earlier releases stored and offered, as `make.py` kept it in the folders beside this file:
+"""Checks that a build is compatible with the data and interfaces of earlier releases, as recorded by `make.py`.
 
     tests/released/check.py target/debug/navarch [RELEASE...]
 
-Each stored replica is started alone: without a leader its state stands still, so it must say exactly what was said then,
-whatever the date. Then the whole group starts, and one made of the snapshot, and time goes on. Verbs, flags, metrics and
-files that people wrote must be taken as they were. Prints a line for each check, and ends with 1 if one failed.
+Each stored replica is started alone. Without a leader its state cannot change, so its responses must match the recorded ones.
+Then the whole group is started, and then a group restored from the snapshot. Verbs, flags, metrics, configuration files and
+scenarios must still work. Prints one line per check, and exits with 1 if any failed.
 """
 
 import argparse
@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True  # The folder of the sources is to stay as it is.
+sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
 import verbs
 from running import (
@@ -30,14 +30,14 @@ from running import (
     group,
     records,
     report,
-    sell_out,
+    exhaust_capacity,
     series,
     unpack,
 )
 
 HERE = Path(__file__).resolve().parent
-# What time alone leaves as it is, of records that are still in service.
-LASTING = {
+# Fields of active records that do not change as time passes.
+STABLE_FIELDS = {
     "nodes": ["status", "healthStatus"],
     "instances": ["state", "providerRef"],
     "pools": ["minNodes", "maxNodes", "paused"],
@@ -48,110 +48,110 @@ GONE = ("TERMINATED", "FAILED")
 PATHS = ["/healthz", "/readyz", "/metrics", "/v1/events?since=0"]
 
 
-def differences(said: Any, now: Any, where: str) -> Iterator[str]:
-    """More than was said is fine. The wire leaves out what is empty, zero, or the first value of an enumeration."""
-    if isinstance(said, dict):
-        for key, value in said.items():
+def differences(recorded: Any, now: Any, where: str) -> Iterator[str]:
+    """Yields differences from the recorded value. New fields are allowed, and the wire format omits default values."""
+    if isinstance(recorded, dict):
+        for key, value in recorded.items():
             yield from differences(value, (now or {}).get(key), f"{where} {key}")
-    elif isinstance(said, list) and len(said) == len(now or []):
-        for one, other in zip(said, now or []):
+    elif isinstance(recorded, list) and len(recorded) == len(now or []):
+        for one, other in zip(recorded, now or []):
             yield from differences(one, other, where)
-    elif now is None and (not said or str(said) == "0" or str(said).endswith(("_UNKNOWN", "_UNSPECIFIED"))):
+    elif now is None and (not recorded or str(recorded) == "0" or str(recorded).endswith(("_UNKNOWN", "_UNSPECIFIED"))):
         pass
-    elif said != now:
-        yield f"{where}: was {said!r}, is {now!r}"
+    elif recorded != now:
+        yield f"{where}: was {recorded!r}, is {now!r}"
 
 
-def compare(said: dict[str, list[dict[str, Any]]], stands_still: bool, port: int = PORT) -> list[str]:
-    """How what a running replica says differs from what was said."""
-    wrong: list[str] = []
+def compare(recorded: dict[str, list[dict[str, Any]]], frozen: bool, port: int = PORT) -> list[str]:
+    """Returns the differences between a running replica's responses and the recorded ones."""
+    problems: list[str] = []
     for name, (method, keys) in LISTS.items():
-        if name not in said or not (stands_still or name in LASTING):
+        if name not in recorded or not (frozen or name in STABLE_FIELDS):
             continue
-        request = {"nodeId": said["commands"][0]["nodeId"]} if name == "commands" else {}
-        answer = records(call(port, method, request, stands_still))
+        request = {"nodeId": recorded["commands"][0]["nodeId"]} if name == "commands" else {}
+        answer = records(call(port, method, request, frozen))
         now = {tuple(record.get(key, "") for key in keys): record for record in answer}
-        for record in said[name]:
+        for record in recorded[name]:
             identity = tuple(record[key] for key in keys)
             where = f"{name} {'/'.join(identity)}"
-            if not stands_still:
+            if not frozen:
                 if str(record.get("status", record.get("state", ""))).endswith(GONE):
                     continue
-                record = {key: record[key] for key in LASTING[name]}
+                record = {key: record[key] for key in STABLE_FIELDS[name]}
             if identity in now:
-                wrong += differences(record, now[identity], where)
+                problems += differences(record, now[identity], where)
             else:
-                wrong.append(f"{where}: is gone")
-    return wrong
+                problems.append(f"{where}: is missing")
+    return problems
 
 
 class Release:
-    """The folder of one release, and the build that must get along with it."""
+    """A release's recorded files, and the build that must be compatible with them."""
 
     def __init__(self, folder: Path, binary: Path) -> None:
         self.folder, self.binary, self.failed = folder, binary, 0
 
-    def tell(self, what: str, wrong: list[str]) -> None:
-        self.failed += bool(wrong)
-        word = "FAILED" if wrong else "ok"
-        print(f"{word:8} {self.folder.name}: {what}", *wrong[:20], sep="\n    ", flush=True)
+    def print_result(self, what: str, problems: list[str]) -> None:
+        self.failed += bool(problems)
+        word = "FAILED" if problems else "ok"
+        print(f"{word:8} {self.folder.name}: {what}", *problems[:20], sep="\n    ", flush=True)
 
     def check(self) -> None:
-        self.tell("verbs and flags", list(verbs.broken(self.binary, self.lines("verbs.txt"))))
-        self.tell("configuration files", self.refused("examples", "config"))
-        self.tell("scenarios", self.refused("scenarios", "sim"))
+        self.print_result("verbs and flags", list(verbs.broken(self.binary, self.lines("verbs.txt"))))
+        self.print_result("configuration files", self.refused("examples", "config"))
+        self.print_result("scenarios", self.refused("scenarios", "sim"))
         with tempfile.TemporaryDirectory(prefix="navarch-check-") as scratch:
             data, restored = Path(scratch, "data"), Path(scratch, "restored")
             unpack(self.folder / "data.tar.gz", data)
             for replica, port in REPLICAS.items():
-                said = json.loads((data / f"{replica}.json").read_text())
+                recorded = json.loads((data / f"{replica}.json").read_text())
                 with Running(self.binary, *alone(data, replica)) as running:
-                    wrong = running.until_nothing(lambda said=said, port=port: compare(said, True, port))
-                self.tell(f"the stored replica {replica}", wrong)
-            said = json.loads((data / "r1.json").read_text())
+                    problems = running.wait_until_ok(lambda recorded=recorded, port=port: compare(recorded, True, port))
+                self.print_result(f"the stored replica {replica}", problems)
+            recorded = json.loads((data / "r1.json").read_text())
             with Running(self.binary, *group(data)) as running:
-                self.tell("the stored group", running.until_nothing(lambda: compare(said, False)))
-                self.tell(
-                    "the configuration means the same", running.until_nothing(lambda: self.changes(data))
+                self.print_result("the stored group", running.wait_until_ok(lambda: compare(recorded, False)))
+                self.print_result(
+                    "the configuration is unchanged", running.wait_until_ok(lambda: self.changes(data))
                 )
-                node = said["commands"][0]["nodeId"]
-                refused = running.until_nothing(self.hold_pools)
-                self.tell("metrics", refused or running.until_nothing(lambda: self.missing_series(node)))
-                silent = running.until_nothing(lambda: [path for path in PATHS if not first_line(PORT, path)])
-                self.tell("paths", silent)
+                node = recorded["commands"][0]["nodeId"]
+                refused = running.wait_until_ok(self.hold_pools)
+                self.print_result("metrics", refused or running.wait_until_ok(lambda: self.missing_series(node)))
+                silent = running.wait_until_ok(lambda: [path for path in PATHS if not first_line(PORT, path)])
+                self.print_result("paths", silent)
             target: list[str | Path] = ["--config", data / "r1.yaml", "--data-dir", restored]
             snapshot = self.folder / "fleet.snapshot"
             done = verbs.run(self.binary, "snapshot", "restore", *target, "--yes-take-over", snapshot)
             if done.returncode != 0:
-                return self.tell("the snapshot", [done.stderr])
+                return self.print_result("the snapshot", [done.stderr])
             with Running(self.binary, "server", *target) as running:
-                self.tell("the snapshot", running.until_nothing(lambda: compare(said, False)))
+                self.print_result("the snapshot", running.wait_until_ok(lambda: compare(recorded, False)))
 
     def lines(self, name: str) -> set[str]:
         return set((self.folder / name).read_text().splitlines())
 
     def refused(self, folder: str, verb: str) -> list[str]:
-        """Files of a folder that the build does not take any more."""
+        """Returns the errors for the files in a directory that the build rejects."""
         files = sorted((self.folder / folder).glob("*.yaml"))
         runs = (verbs.run(self.binary, verb, "validate", file) for file in files)
         return [done.stderr for done in runs if done.returncode != 0]
 
     def changes(self, data: Path) -> list[str]:
-        """What the file that the fleet was configured with would change now."""
+        """Returns the changes that reapplying the fleet's original configuration would make."""
         call_here = ["--server", f"127.0.0.1:{PORT}", "--output", "json"]
         done = verbs.run(self.binary, *call_here, "apply", "--dry-run", "-f", data / "r1.yaml")
         return [done.stderr] if done.returncode != 0 else list(json.loads(done.stdout)["changes"])
 
     def hold_pools(self) -> list[str]:
-        """Some metrics exist only during an override or a shortage, and the stored ones have run out. Returns what was refused."""
-        sell_out()
+        """Overrides a breaker and causes a capacity shortage, because some metrics exist only then. Returns any errors."""
+        exhaust_capacity()
         lines = ["breaker override pool nightly --open --for 1h --reason check", "pool scale training --nodes 6 --hold 1h"]
         runs = (verbs.run(self.binary, "--server", f"127.0.0.1:{PORT}", *line.split()) for line in lines)
         return [done.stderr for done in runs if done.returncode != 0]
 
     def missing_series(self, node: str) -> list[str]:
-        """Metrics that are gone, or have lost a label."""
-        # Some count only what a rule on trial finds.
+        """Returns the metrics that were removed or have lost a label."""
+        # Some metrics appear only after a shadow rule matches.
         report(node, "HEALTH_EVENT_TYPE_THERMAL", temperature="95")
         now = {name: set(labels) for name, *labels in map(str.split, series(list(REPLICAS.values())))}
         before = map(str.split, self.lines("series.txt"))
@@ -164,8 +164,8 @@ class Release:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
-    parser.add_argument("binary", type=Path, help="the build to try")
-    parser.add_argument("releases", nargs="*", help="names of folders; all, if none is given")
+    parser.add_argument("binary", type=Path, help="the binary to check")
+    parser.add_argument("releases", nargs="*", help="release directories to check (default: all)")
     arguments = parser.parse_args()
     names = arguments.releases or sorted(path.parent.name for path in HERE.glob("*/data.tar.gz"))
     if not names:

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
-"""Keeps what a release stores and offers, so that later builds are held to it:
+"""Records a release's stored data and interfaces, for compatibility checks of later builds.
 
     tests/released/make.py target/dist/navarch NAME
 
-Run it in a checkout of the release, with the binary that was built there; it makes `tests/released/NAME`. Needs buf, which
-`tests/peers/install.sh` installs. `check.py` and `src/fleet/tests/released.rs` read what it makes.
+Run it in a checkout of the release, with the binary built there. It creates `tests/released/NAME`, which `check.py` and
+`src/fleet/tests/released.rs` read. Requires buf, which `tests/peers/install.sh` installs.
 
-A group lives through all that a fleet can hold, and is stopped. Then each of its replicas is started alone and asked for
-what it came to: without a leader its state stands still.
+The script drives a group until it has every kind of record, and stops it. It then starts each replica alone and records
+its responses. Without a leader, a replica's state cannot change.
 """
 
 import argparse
@@ -21,7 +21,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-sys.dont_write_bytecode = True  # The folder of the sources is to stay as it is.
+sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
 import verbs
 from running import (
@@ -35,7 +35,7 @@ from running import (
     pack,
     records,
     report,
-    sell_out,
+    exhaust_capacity,
     series,
 )
 
@@ -43,15 +43,15 @@ HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 BUF = ROOT / "target/peers/bin/buf"
 
-# Machines that no provider of ours sold; nobody speaks for them after their first words.
-OWN = [f"own-{number}" for number in range(6)]
-# So many times, a second apart, the journal's end must be the same: longer than controllers take to come again.
-RESTS = 6
-# A release's program goes on using names that are aliases by now.
+# Nodes that no provider launched. They register but never send heartbeats.
+UNMANAGED = [f"own-{number}" for number in range(6)]
+# Number of polls, one second apart, that must see the same last event. This exceeds the controllers' intervals.
+STABLE_POLLS = 6
+# A release's example keeps using names that later become deprecated aliases.
 ALLOW_DEPRECATED = """
 #![allow(deprecated, reason = "names of that release are kept as aliases of the present ones")]
 """
-# How `cargo test` comes to run it.
+# The Cargo.toml entry that makes `cargo test` run the release's embedding example.
 TARGET = """
 [[test]]
 name = "embedded-{1}"
@@ -62,40 +62,40 @@ XID = "HEALTH_EVENT_TYPE_XID"
 
 
 def buf(*arguments: str | Path) -> str:
-    """What buf prints."""
+    """Runs buf and returns its output."""
     return subprocess.run([BUF, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
 class Fleet:
-    """A running group, and the command line that works on it."""
+    """A running group, and the CLI used to operate it."""
 
     def __init__(self, binary: Path, running: Running) -> None:
         self.binary, self.running = binary, running
 
     def run(self, *arguments: str | Path) -> Any:
-        """Carries out a verb; what it answers."""
+        """Runs a CLI command and returns its JSON output."""
         done = verbs.run(self.binary, "--server", f"127.0.0.1:{PORT}", "--output", "json", *arguments)
         if done.returncode != 0:
             raise OSError(f"{' '.join(map(str, arguments))}: {done.stderr}")
         return json.loads(done.stdout)
 
-    def wait(self, what: str, holds: Callable[[], bool]) -> None:
-        """Waits until that holds."""
-        left = self.running.until_nothing(lambda: [] if holds() else [what])
+    def wait(self, what: str, condition: Callable[[], bool]) -> None:
+        """Waits until the condition is true, or exits on timeout."""
+        left = self.running.wait_until_ok(lambda: [] if condition() else [what])
         if left:
-            sys.exit(f"never came: {what}; {left}")
+            sys.exit(f"timed out waiting for: {what}; {left}")
         print(what, flush=True)
 
     def events(self, kind: str) -> int:
-        """How many events of a kind the journal has."""
+        """Returns the number of events of this kind in the event log."""
         return sum(event["kind"] == kind for event in self.run("events"))
 
     def sizes(self) -> dict[str, int]:
-        """How many machines run in each pool."""
+        """Returns the number of running instances in each pool."""
         return {pool["name"]: pool["running"] for pool in self.run("pool", "list")}
 
 
-def register_own(node: str) -> None:
+def register_unmanaged(node: str) -> None:
     gpus = [{"index": index, "uuid": f"GPU-{node}-{index}", "name": "H100"} for index in range(8)]
     request = {
         "nodeId": node,
@@ -110,7 +110,7 @@ def register_own(node: str) -> None:
 
 
 def create_tokens(fleet: Fleet) -> None:
-    """One of each kind; their secrets are not kept."""
+    """Creates one token of each kind. The secrets are discarded."""
     fleet.run("token", "create", "on-call", "--role", "admin", "--expires", "never")
     fleet.run("token", "create", "research", "--role", "operator", "--pool", "training")
     fleet.run("token", "create", "racks", "--role", "join", "--nodes", "own-*", "--uses", "5")
@@ -119,68 +119,68 @@ def create_tokens(fleet: Fleet) -> None:
     fleet.run("token", "revoke", "dashboard", "--reason", "leaked")
 
 
-def live(fleet: Fleet) -> None:
-    """All that a fleet can hold."""
-    fleet.wait("the minima and a spare run", lambda: fleet.sizes() == {"training": 3, "batch": 1, "nightly": 0})
+def populate(fleet: Fleet) -> None:
+    """Drives the fleet until it has every kind of record."""
+    fleet.wait("pools at minimum, plus a spare", lambda: fleet.sizes() == {"training": 3, "batch": 1, "nightly": 0})
     create_tokens(fleet)
-    for node in OWN:
-        register_own(node)
-    fleet.run("cordon", OWN[1], "--reason", "fan noise")
-    fleet.run("drain", OWN[2], "--reason", "kernel")
-    fleet.run("command", "send", OWN[0], "run-diagnostic", "name=dcgm")
+    for node in UNMANAGED:
+        register_unmanaged(node)
+    fleet.run("cordon", UNMANAGED[1], "--reason", "fan noise")
+    fleet.run("drain", UNMANAGED[2], "--reason", "kernel")
+    fleet.run("command", "send", UNMANAGED[0], "run-diagnostic", "name=dcgm")
     for _ in range(3):
-        report(OWN[3], XID, xid_code="63")
-    report(OWN[0], "HEALTH_EVENT_TYPE_THERMAL", temperature="95")
+        report(UNMANAGED[3], XID, xid_code="63")
+    report(UNMANAGED[0], "HEALTH_EVENT_TYPE_THERMAL", temperature="95")
     failed = {"checkName": "nvml", "status": "HEALTH_STATUS_UNHEALTHY", "message": "no GPU answers"}
-    call(PORT, "ControlPlaneService/ReportHealth", {"nodeId": OWN[4], "results": [failed]})
+    call(PORT, "ControlPlaneService/ReportHealth", {"nodeId": UNMANAGED[4], "results": [failed]})
     fleet.wait("nodes fall silent", lambda: fleet.events("breaker-opened") >= 2)
     fleet.run("breaker", "override", "pool", "nightly", "--open", "--for", "24h", "--reason", "network")
     fleet.run("pool", "pause", "nightly", "--reason", "network")
 
     fleet.run("pool", "report", "batch", "--pending-jobs", "20", "--queue-depth", "25")
     fleet.wait("a queue is worked on", lambda: fleet.sizes()["batch"] == 3)
-    sick = next(node["node_id"] for node in fleet.run("list") if node["pool"] == "batch")
-    report(sick, XID, xid_code="79")
+    unhealthy = next(node["node_id"] for node in fleet.run("list") if node["pool"] == "batch")
+    report(unhealthy, XID, xid_code="79")
     fleet.wait("a machine is replaced", lambda: fleet.events("node-terminated") == 1)
 
-    sell_out()
+    exhaust_capacity()
     fleet.run("pool", "scale", "training", "--nodes", "3", "--hold", "24h")
-    fleet.wait("the spare steps in", lambda: fleet.events("spare-activated") == 1)
-    fleet.wait("a provider has none left", lambda: fleet.events("capacity-backoff") >= 1)
+    fleet.wait("the spare is activated", lambda: fleet.events("spare-activated") == 1)
+    fleet.wait("a provider is out of capacity", lambda: fleet.events("capacity-backoff") >= 1)
 
 
-def rest(fleet: Fleet) -> None:
-    """Waits until the journal stands still, and with it all that is worth comparing."""
+def settle(fleet: Fleet) -> None:
+    """Waits until no new events appear, which means that the state has settled."""
     seen: list[str] = []
 
-    def stands_still() -> bool:
+    def is_settled() -> bool:
         seen.append(fleet.run("events")[-1]["index"])
         time.sleep(1)
-        return len(seen) > RESTS and len(set(seen[-RESTS:])) == 1
+        return len(seen) > STABLE_POLLS and len(set(seen[-STABLE_POLLS:])) == 1
 
-    fleet.wait("the journal stands still", stands_still)
+    fleet.wait("the event log is idle", is_settled)
 
 
-def keep_answers(data: Path, binary: Path, name: str, snapshot: Path | None) -> None:
-    """Writes down what a replica says alone, with every field that its messages have, empty ones too."""
+def record_responses(data: Path, binary: Path, name: str, snapshot: Path | None) -> None:
+    """Records the responses of a replica that runs alone, including fields with default values."""
     port = REPLICAS[name]
     with Running(binary, *alone(data, name)) as replica:
         nodes = LISTS["nodes"][0]
-        left = replica.until_nothing(lambda: [] if call(port, nodes, {}, stale=True) else ["no nodes"])
+        left = replica.wait_until_ok(lambda: [] if call(port, nodes, {}, stale=True) else ["no nodes"])
         if left:
             sys.exit(f"the stored replica {name} does not answer: {left}")
-        said = {}
+        recorded = {}
         for what, (method, _) in LISTS.items():
-            request = json.dumps({"nodeId": OWN[0]} if what == "commands" else {})
+            request = json.dumps({"nodeId": UNMANAGED[0]} if what == "commands" else {})
             url = f"http://127.0.0.1:{port}/navarch.{method}"
             stale = ["--header", "navarch-consistency: stale"]
             answer = buf(
                 "curl", "--emit-defaults", "--schema", ROOT / "proto", *stale, "--data", request, url
             )
-            said[what] = records(json.loads(answer))
+            recorded[what] = records(json.loads(answer))
         if snapshot:
             Fleet(binary, replica).run("snapshot", "save", "--stale", snapshot)
-    (data / f"{name}.json").write_text(json.dumps(said, indent=1))
+    (data / f"{name}.json").write_text(json.dumps(recorded, indent=1))
 
 
 def write_lines(path: Path, lines: set[str]) -> None:
@@ -195,11 +195,11 @@ def make(binary: Path, folder: Path) -> None:
             shutil.copy(HERE / name, data)
         with Running(binary, *group(data)) as running:
             fleet = Fleet(binary, running)
-            live(fleet)
-            rest(fleet)
+            populate(fleet)
+            settle(fleet)
             write_lines(folder / "series.txt", series(list(REPLICAS.values())))
         for name in REPLICAS:
-            keep_answers(data, binary, name, folder / "fleet.snapshot" if name == "r1" else None)
+            record_responses(data, binary, name, folder / "fleet.snapshot" if name == "r1" else None)
         pack(data, folder / "data.tar.gz")
     (folder / "commit.txt").write_bytes(subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT))
     write_lines(folder / "verbs.txt", set(verbs.listed(binary)))
@@ -214,12 +214,12 @@ def make(binary: Path, folder: Path) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
-    parser.add_argument("binary", type=Path, help="of the release")
-    parser.add_argument("name", help="of the folder: the release's version")
+    parser.add_argument("binary", type=Path, help="the release's binary")
+    parser.add_argument("name", help="directory name: the release's version")
     arguments = parser.parse_args()
     folder = HERE / arguments.name
     if folder.exists():
-        sys.exit(f"{folder} is there already; what a release stored does not change")
+        sys.exit(f"{folder} already exists; a release's recorded data must not change")
     if not BUF.exists():
         sys.exit(f"{BUF} is missing; run tests/peers/install.sh")
     folder.mkdir()
@@ -229,7 +229,7 @@ def main() -> None:
         shutil.rmtree(folder)
         raise
     target = TARGET.format(arguments.name, arguments.name.replace(".", "-"))
-    print(f"{folder} is made; add to Cargo.toml:\n{target}")
+    print(f"{folder} was created; add to Cargo.toml:\n{target}")
     print(f"and try it: tests/released/check.py {arguments.binary} {arguments.name}")
 
 

@@ -1,4 +1,4 @@
-"""A binary of Navarch at work: started, asked and stopped. Used by `make.py` and `check.py`."""
+"""Starts, queries and stops a Navarch binary. Used by `make.py` and `check.py`."""
 
 import json
 import re
@@ -12,15 +12,15 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-# The group that each release's data is of. Its addresses are in its log, so they cannot be others; they lie below those
-# that systems give to outgoing connections, and below those that other tests draw from.
+# Ports of the recorded group. They are fixed, because they are stored in its log. They are below the ephemeral range
+# and the ranges that other tests use.
 PORT = 19051
 REPLICAS = {"r1": PORT, "r2": PORT + 1, "r3": PORT + 2}
 CLOUD = PORT + 50
-# How long a group may take to start, and to say all that it should: far more than it needs.
-PATIENCE_S = 60
+# Generous timeout for a group to start and return the expected responses.
+TIMEOUT_S = 60
 
-# The lists that a release's replica was asked for: the method, and what tells their records apart.
+# The recorded lists. Each has its API method and the key fields of its records.
 LISTS = {
     "nodes": ("ControlPlaneService/ListNodes", ["nodeId"]),
     "instances": ("ControlPlaneService/ListInstances", ["instanceId"]),
@@ -36,7 +36,7 @@ DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def http(port: int, path: str, method: str = "GET", body: Any = None, stale: bool = False) -> str:
-    """What a port of this machine answers; a body is sent as JSON."""
+    """Sends a request to a local port, with an optional JSON body, and returns the response body."""
     data = None if body is None else json.dumps(body).encode()
     consistency = "stale" if stale else "linearizable"
     headers = {"content-type": "application/json", "navarch-consistency": consistency}
@@ -47,7 +47,7 @@ def http(port: int, path: str, method: str = "GET", body: Any = None, stale: boo
 
 
 def first_line(port: int, path: str) -> bytes:
-    """The first line at a path, which may have no end."""
+    """Returns the first line of a response, which may be an endless stream."""
     with DIRECT.open(f"http://127.0.0.1:{port}{path}", timeout=5) as answer:
         return bytes(answer.readline())
 
@@ -64,21 +64,21 @@ def report(node: str, kind: str, **metrics: str) -> None:
     call(PORT, "ControlPlaneService/ReportHealth", {"nodeId": node, "events": [event]})
 
 
-def sell_out() -> None:
-    """Has the fake cloud refuse every order."""
+def exhaust_capacity() -> None:
+    """Makes the fake cloud reject every launch for lack of capacity."""
     http(CLOUD, "/v1/faults", "PUT", {"seed": 1, "faults": [{"kind": "no_capacity", "rate": 1}]})
 
 
 def records(answer: dict[str, Any]) -> list[dict[str, Any]]:
-    """The one list of an answer; an empty one is not written."""
+    """Returns the only list in a response. An empty list is omitted on the wire."""
     return next((value for value in answer.values() if isinstance(value, list)), [])
 
 
 class Running:
-    """A process of the binary, stopped at the end of its `with`."""
+    """A Navarch process that is stopped when the `with` block exits."""
 
     def __init__(self, binary: Path, *arguments: str | Path) -> None:
-        # It lives as long as the process.
+        # The log file stays open for the lifetime of the process.
         self.log = tempfile.TemporaryFile("w+")  # noqa: SIM115
         command = [str(binary), *map(str, arguments)]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
@@ -92,24 +92,26 @@ class Running:
         self.process.wait(60)
         self.log.close()
 
-    def until_nothing(self, wrong: Callable[[], list[str]]) -> list[str]:
-        """Waits until nothing is wrong; what still is when patience ends, or how the process ended before."""
-        deadline = time.monotonic() + PATIENCE_S
+    def wait_until_ok(self, check: Callable[[], list[str]]) -> list[str]:
+        """Polls until the check reports no problems. Returns the remaining problems on timeout, or if the process
+        exits.
+        """
+        deadline = time.monotonic() + TIMEOUT_S
         while True:
             try:
-                left = wrong()
+                left = check()
             except OSError as error:
                 left = [f"no answer: {error}"]
             if self.process.poll() is not None:
                 self.log.seek(0)
-                return [f"it ended with code {self.process.returncode}: {self.log.read()[-2000:]}"]
+                return [f"the process exited with code {self.process.returncode}: {self.log.read()[-2000:]}"]
             if not left or time.monotonic() > deadline:
                 return left
             time.sleep(0.2)
 
 
 def pack(data: Path, archive: Path) -> None:
-    """Keeps the folder of a `navarch dev` that was stopped, without what only that run needed."""
+    """Archives the directory of a stopped `navarch dev`, without logs, locks, PIDs and credentials."""
     for path in data.glob("r?.yaml"):
         # Certificates expire, and keys do not belong in a repository. `navarch dev` makes new ones.
         plain = re.sub(r"\n  tls:(\n    .*)+", "", path.read_text())
@@ -125,23 +127,23 @@ def pack(data: Path, archive: Path) -> None:
 
 
 def unpack(archive: Path, data: Path) -> None:
-    """Lays such a folder out again."""
+    """Extracts an archive created by `pack`."""
     with tarfile.open(archive) as tar:
         tar.extractall(data, filter="data")
 
 
 def alone(data: Path, replica: str) -> list[str | Path]:
-    """Arguments that start one replica of such a folder; without a leader its state stands still."""
+    """Returns arguments that start one stored replica. Without a leader, its state cannot change."""
     return ["server", "--config", data / f"{replica}.yaml", "--data-dir", data / replica]
 
 
 def group(data: Path) -> list[str | Path]:
-    """Arguments that start the whole group of such a folder, and its fake cloud."""
+    """Returns arguments that start the whole stored group and its fake cloud."""
     return ["dev", "--port", str(PORT), "--config", data / "fleet.yaml", "--data-dir", data]
 
 
 def series(ports: list[int]) -> set[str]:
-    """Every metric with the names of its labels, a line each; the leader alone has them all."""
+    """Returns one line per metric, with its label names. Only the leader exports all metrics."""
     lines = "".join(http(port, "/metrics") for port in ports).splitlines()
     samples = (re.match(r"(navarch\w*)(?:\{(.*)\})? ", line) for line in lines)
     labels = re.compile(r'(\w+)="(?:[^"\\]|\\.)*"')

@@ -1,4 +1,4 @@
-"""What can be typed after `navarch`, as a list, and whether a build still takes it."""
+"""Lists the CLI's verbs and flags, and checks that a build still accepts those of a release."""
 
 import re
 import subprocess
@@ -7,13 +7,14 @@ from pathlib import Path
 
 
 def run(binary: Path, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
-    """Carries out a verb and keeps what it prints."""
+    """Runs a CLI command and captures its output."""
     return subprocess.run([binary, *arguments], capture_output=True, text=True, check=False)
 
 
 def listed(binary: Path, verb: tuple[str, ...] = ()) -> Iterator[str]:
-    """Every verb, flag and fixed value, a line each, as one types them, by the help of each verb; after a colon
-    what a verb cannot do without, and each flag's default and environment variable."""
+    """Yields one line for each verb, flag and enumerated value in the help output. Lines with a colon
+    describe required arguments, defaults and environment variables.
+    """
     text = run(binary, *verb, "--help").stdout + "\n\n"
     typed = " ".join(["navarch", *verb])
     yield typed
@@ -49,48 +50,48 @@ def listed(binary: Path, verb: tuple[str, ...] = ()) -> Iterator[str]:
 
 
 def aliases(help_text: str) -> list[str]:
-    """The other names of verbs or flags that a part of the help shows."""
+    """Returns the aliases listed in a section of the help output."""
     lists = re.findall(r"\[alias(?:es)?:\s([^]]*)\]", help_text)
     return [name for names in lists for name in re.findall(r"[\w-]+", names)]
 
 
-def argument(typed: str, told: str) -> Iterator[str]:
-    """The lines of one flag, or of one argument without a name, by its part of the help."""
-    names = re.findall(r"(?<!\S)--?[\w-]+", told.split("<")[0].split("  ")[0])[:2] if told[0] == "-" else []
-    for name in names + aliases(told):
+def argument(typed: str, detail: str) -> Iterator[str]:
+    """Yields the lines for one flag or positional argument, given its help text."""
+    names = re.findall(r"(?<!\S)--?[\w-]+", detail.split("<")[0].split("  ")[0])[:2] if detail[0] == "-" else []
+    for name in names + aliases(detail):
         yield f"{typed} {name}"
     flag = f"{names[-1]}=" if names else ""
-    values = re.search(r"\[possible values: ([^]]*)\]", told)
-    found = values[1].split(", ") if values else re.findall(r" - ([\w-]+):", told)
+    values = re.search(r"\[possible values: ([^]]*)\]", detail)
+    found = values[1].split(", ") if values else re.findall(r" - ([\w-]+):", detail)
     for value in found:
         yield f"{typed} {flag}{value}"
-    named = names[-1] if names else told.split()[0]
-    if default := re.search(r"\[default: ([^] ]*)\]", told):
+    named = names[-1] if names else detail.split()[0]
+    if default := re.search(r"\[default: ([^] ]*)\]", detail):
         yield f"{typed}: {named} is {default[1]} by default"
-    if variable := re.search(r"\[env: (\w+)=", told):
+    if variable := re.search(r"\[env: (\w+)=", detail):
         yield f"{typed}: {named} is taken from {variable[1]}"
 
 
 def broken(binary: Path, before: set[str]) -> Iterator[str]:
-    """What a script that was written by that list would stumble over."""
+    """Yields the CLI changes that would break a script written for the `before` listing."""
     now = set(listed(binary))
     for line in sorted(before - now):
-        typed, colon, told = line.partition(": ")
+        typed, colon, detail = line.partition(": ")
         if colon:
-            # Of a flag that got another name the old one is tried below.
-            flag = told.split()[0]
+            # For a renamed flag, the old name is checked below.
+            flag = detail.split()[0]
             if flag != "needs" and (flag[0] != "-" or f"{typed} {flag}" in now):
-                yield f"{line}, no more"
+                yield f"no longer true: {line}"
             continue
-        # An old name that is kept stands in no help.
+        # Hidden aliases do not appear in the help output, so run the command.
         refusal = run(binary, *typed.split()[1:], "--help").stderr.split("\n")[0]
         if re.search("unexpected argument|unrecognized subcommand|invalid value", refusal):
             yield f"`{typed}`: {refusal}"
     for line in sorted(now - before):
-        typed, _, told = line.partition(": ")
-        flag = told.removesuffix(" or an argument")
-        if flag != told and {f"{typed}: {flag}", f"{typed}: needs argument 1"} & before:
-            # Either of the two still does.
+        typed, _, detail = line.partition(": ")
+        flag = detail.removesuffix(" or an argument")
+        if flag != detail and {f"{typed}: {flag}", f"{typed}: needs argument 1"} & before:
+            # Both the flag and the positional argument still work.
             continue
-        if told.startswith("needs") and typed in before:
+        if detail.startswith("needs") and typed in before:
             yield f"{line}, which it did not before"

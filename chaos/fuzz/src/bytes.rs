@@ -1,6 +1,6 @@
 use crate::random::Random;
 
-/// Numbers at which lengths and sums go wrong.
+/// Boundary values that tend to expose overflow and length bugs.
 pub(crate) const NUMBERS: [u64; 16] = [
     0,
     1,
@@ -20,12 +20,12 @@ pub(crate) const NUMBERS: [u64; 16] = [
     u64::MAX,
 ];
 
-/// Longest run of bytes that one mutation copies or invents.
+/// Maximum number of bytes that one mutation copies or removes.
 const RUN: usize = 64;
-/// No input grows beyond this.
-const MOST: usize = 256 * 1024;
+/// Maximum size of a mutated input, in bytes.
+const MAX_INPUT_BYTES: usize = 256 * 1024;
 
-/// Changes `input` in one way; `other` is what a part may be taken from.
+/// Applies one random mutation to `input`, possibly splicing in bytes from `other`.
 pub(crate) fn mutate(input: &mut Vec<u8>, other: &[u8], random: &mut Random) {
     let at = random.below(input.len() + 1);
     match random.below(9) {
@@ -67,8 +67,8 @@ pub(crate) fn mutate(input: &mut Vec<u8>, other: &[u8], random: &mut Random) {
     }
 }
 
-/// Puts one of `words` into `input`, or in the place of what stands there up to the next space or sign.
-pub(crate) fn place_word(input: &mut Vec<u8>, words: &[&str], random: &mut Random) {
+/// Inserts one of `words` into `input`, or replaces the rest of an identifier with it.
+pub(crate) fn insert_word(input: &mut Vec<u8>, words: &[&str], random: &mut Random) {
     let Some(word) = random.of(words) else { return };
     let at = random.below(input.len() + 1);
     if random.once_in(2) {
@@ -80,12 +80,12 @@ pub(crate) fn place_word(input: &mut Vec<u8>, words: &[&str], random: &mut Rando
 }
 
 fn insert(input: &mut Vec<u8>, at: usize, run: &[u8]) {
-    if input.len() + run.len() <= MOST {
+    if input.len() + run.len() <= MAX_INPUT_BYTES {
         input.splice(at..at, run.iter().copied());
     }
 }
 
-/// Writes one of [`NUMBERS`] over what is there, in either order of bytes.
+/// Overwrites bytes of `input` with one of [`NUMBERS`], in little- or big-endian order.
 fn overwrite(input: &mut [u8], at: usize, random: &mut Random) {
     let number = random.of(&NUMBERS).copied().unwrap_or(0);
     let width = [1, 2, 4, 8][random.below(4)];

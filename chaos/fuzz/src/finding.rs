@@ -9,14 +9,14 @@ use std::{
     sync::Once,
 };
 
-/// Shorter inputs that are tried.
+/// Maximum number of attempts to shrink a failing input.
 const TRIES: usize = 2_000;
 
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
-/// What `check` panics with on `input`, if it does; nothing is printed.
+/// Runs `check` on `input` and returns its panic message, if any, without printing it.
 pub(crate) fn failure(check: &dyn Fn(&[u8]), input: &[u8]) -> Option<String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -30,16 +30,16 @@ pub(crate) fn failure(check: &dyn Fn(&[u8]), input: &[u8]) -> Option<String> {
     QUIET.set(true);
     let done = panic::catch_unwind(AssertUnwindSafe(|| check(input)));
     QUIET.set(false);
-    done.err().map(|payload| words(&*payload))
+    done.err().map(|payload| panic_message(&*payload))
 }
 
-fn words(payload: &(dyn Any + Send)) -> String {
+fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without words").to_owned()
+    text.unwrap_or("panic with a non-string payload").to_owned()
 }
 
-/// A shorter input that fails too, made by leaving out ever smaller parts.
+/// Shrinks a failing input by removing progressively smaller chunks.
 pub(crate) fn shorten(check: &dyn Fn(&[u8]), mut input: Vec<u8>) -> Vec<u8> {
     let mut tries = 0;
     let mut part = input.len() / 2;
@@ -59,7 +59,7 @@ pub(crate) fn shorten(check: &dyn Fn(&[u8]), mut input: Vec<u8>) -> Vec<u8> {
     input
 }
 
-/// Writes `input` where the target `name` will be given it from now on.
+/// Saves `input` to the corpus of the target `name`, so that later runs replay it.
 pub(crate) fn keep(name: &str, input: &[u8]) -> io::Result<PathBuf> {
     let mut hasher = DefaultHasher::new();
     input.hash(&mut hasher);
@@ -70,7 +70,7 @@ pub(crate) fn keep(name: &str, input: &[u8]) -> io::Result<PathBuf> {
     Ok(path)
 }
 
-/// The folder with the inputs of the target `name`.
+/// Returns the corpus directory of the target `name`.
 pub(crate) fn corpus(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(name)
 }

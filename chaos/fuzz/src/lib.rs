@@ -1,18 +1,18 @@
-//! Fuzzing in ordinary tests, on the stable toolchain: valid encodings, mutated. For tests alone.
+//! Mutation fuzzing that runs in ordinary tests on the stable toolchain. Used only by tests.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `target` | [`Target`]: what reads bytes, what it is given, and what becomes of an input that it cannot stand |
-//! | `mutator` | which mutation comes next |
-//! | `bytes` | mutations of bytes and of text |
-//! | `wire` | mutations of protobuf messages, known by their encoding alone |
-//! | `finding` | an input that ends in a panic: made shorter, and kept |
-//! | `random` | the same numbers from the same seed |
+//! | `target` | [`Target`]: the parser under test, its seed inputs, and how failures are reported |
+//! | `mutator` | selection of the next mutation |
+//! | `bytes` | byte and text mutations |
+//! | `wire` | schema-less mutations of protobuf messages |
+//! | `finding` | shrinking and saving of inputs that cause a panic |
+//! | `random` | a seeded random number generator |
 //!
-//! How many inputs a target is given is fixed, and so is the seed, so that a test that passes passes again. Two variables of
-//! the environment change that: `NAVARCH_FUZZ_CASES` is the number of inputs for each target, `NAVARCH_FUZZ_SEED`
-//! where they start. An input that ends in a panic is written to `chaos/fuzz/corpus/TARGET`, and every input there is
-//! given to its target first from then on.
+//! The number of inputs and the random seed are fixed, so tests are deterministic.
+//! `NAVARCH_FUZZ_CASES` overrides the number of inputs per target, and `NAVARCH_FUZZ_SEED`
+//! overrides the seed. An input that causes a panic is written to `chaos/fuzz/corpus/TARGET`. Later
+//! runs replay that corpus first.
 
 mod bytes;
 mod finding;

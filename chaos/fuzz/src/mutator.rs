@@ -1,16 +1,16 @@
 use crate::{bytes, random::Random, wire};
 
-/// What an input looks like.
+/// The input format, which determines the mutations to use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Shape {
     Bytes,
     /// A protobuf message.
     Message,
-    /// Text in which these words mean something.
+    /// Text, with a dictionary of the format's keywords.
     Text(&'static [&'static str]),
 }
 
-/// Words at which readers of any text stumble.
+/// Tokens that commonly trigger bugs in text parsers.
 const WORDS: [&str; 16] = [
     "null",
     "true",
@@ -30,7 +30,7 @@ const WORDS: [&str; 16] = [
     "\n",
 ];
 
-/// Makes inputs out of others.
+/// Generates fuzz inputs by mutating seed inputs.
 pub(crate) struct Mutator<'a> {
     pub(crate) shape: Shape,
     pub(crate) seeds: &'a [Vec<u8>],
@@ -38,7 +38,7 @@ pub(crate) struct Mutator<'a> {
 }
 
 impl Mutator<'_> {
-    /// A seed, changed in one to eight places; now and then mere noise.
+    /// Returns a seed input with one to eight mutations, or occasionally random bytes.
     pub(crate) fn next(&mut self) -> Vec<u8> {
         let random = &mut self.random;
         if self.seeds.is_empty() || random.once_in(64) {
@@ -52,7 +52,7 @@ impl Mutator<'_> {
                     if !random.once_in(16) && wire::mutate(&mut input, other, random) => {}
                 Shape::Text(words) if !random.once_in(3) => {
                     let words = if random.once_in(2) { words } else { &WORDS };
-                    bytes::place_word(&mut input, words, random);
+                    bytes::insert_word(&mut input, words, random);
                 }
                 Shape::Bytes | Shape::Message | Shape::Text(_) => {
                     bytes::mutate(&mut input, other, random);

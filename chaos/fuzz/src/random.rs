@@ -1,6 +1,6 @@
 use navarch_host::SharedRng;
 
-/// What inputs are made with: the same draws for the same seed.
+/// A seeded random number generator for fuzz inputs.
 #[derive(Debug)]
 pub(crate) struct Random(SharedRng);
 
@@ -13,12 +13,12 @@ impl Random {
         u64::from_le_bytes(self.0.bytes())
     }
 
-    /// Below `bound`; 0 where there is nothing below it.
+    /// Returns a random number below `bound`, or 0 if `bound` is 0.
     pub(crate) fn below(&mut self, bound: usize) -> usize {
         self.0.below(bound)
     }
 
-    /// Once in `times`.
+    /// Returns true with probability `1 / times`.
     pub(crate) fn once_in(&mut self, times: usize) -> bool {
         self.below(times) == 0
     }
@@ -28,7 +28,7 @@ impl Random {
         byte
     }
 
-    /// One of `choices`; none if there are none.
+    /// Returns a random element of `choices`, or `None` if the slice is empty.
     pub(crate) fn of<'a, T>(&mut self, choices: &'a [T]) -> Option<&'a T> {
         choices.get(self.below(choices.len()))
     }

@@ -6,12 +6,12 @@ use crate::{
     random::Random,
 };
 
-/// Inputs for a target that asks for no other number.
+/// Default number of inputs per fuzz target.
 const CASES: usize = 2_000;
-/// Where inputs start where nobody says otherwise.
+/// Default random seed.
 const SEED: u64 = 0x6e61_7661_7263_6800;
 
-/// Something that reads bytes from elsewhere and must not panic, whatever they are.
+/// A fuzz target: a parser of untrusted bytes that must never panic.
 #[derive(Debug)]
 pub struct Target {
     name: &'static str,
@@ -25,45 +25,45 @@ impl Target {
         Self { name, shape, seeds: Vec::new(), cases: CASES }
     }
 
-    /// A target that reads bytes; `name` is its folder in `chaos/fuzz/corpus`.
+    /// Creates a target for raw bytes. `name` is its directory in `chaos/fuzz/corpus`.
     #[must_use]
     pub fn bytes(name: &'static str) -> Self {
         Self::new(name, Shape::Bytes)
     }
 
-    /// A target that reads a protobuf message: what is in it is changed, and the lengths around it are put right.
+    /// Creates a target for a protobuf message. Mutations keep the length prefixes valid.
     #[must_use]
     pub fn message(name: &'static str) -> Self {
         Self::new(name, Shape::Message)
     }
 
-    /// A target that reads text in which `words` mean something.
+    /// Creates a target for text, with `words` as the keyword dictionary.
     #[must_use]
     pub fn text(name: &'static str, words: &'static [&'static str]) -> Self {
         Self::new(name, Shape::Text(words))
     }
 
-    /// How many inputs it is given where `NAVARCH_FUZZ_CASES` does not say; for one that is slow.
+    /// Sets the number of inputs, for slow targets. `NAVARCH_FUZZ_CASES` takes precedence.
     #[must_use]
     pub fn cases(mut self, cases: usize) -> Self {
         self.cases = cases;
         self
     }
 
-    /// A valid input: it is tried, and others are made of it.
+    /// Adds a valid input, which is tested as is and used as a base for mutations.
     #[must_use]
     pub fn seed(mut self, input: impl Into<Vec<u8>>) -> Self {
         self.seeds.push(input.into());
         self
     }
 
-    /// Gives `check` the inputs of the corpus, the seeds, and as many mutated ones as were asked for.
+    /// Runs `check` on the corpus, the seed inputs and the configured number of mutated inputs.
     ///
     /// # Panics
     ///
-    /// If `check` panics on one of them: names the file with a shortened form of it.
+    /// Panics if `check` panics. The message names the file that contains the shrunk input.
     pub fn check(mut self, check: impl Fn(&[u8])) {
-        for (path, input) in self.kept() {
+        for (path, input) in self.load_corpus() {
             if let Some(reason) = failure(&check, &input) {
                 panic!("{}: {}: {reason}", self.name, path.display());
             }
@@ -82,7 +82,7 @@ impl Target {
         for _ in 0..cases.unwrap_or(self.cases) {
             let input = mutator.next();
             if cases.is_some() {
-                self.set_aside(&input);
+                self.save_current_input(&input);
             }
             let failed = slowest.time(&input, || failure(&check, &input));
             if let Some(reason) = failed {
@@ -90,7 +90,9 @@ impl Target {
                 let reason = failure(&check, &shorter).unwrap_or(reason);
                 let place = match keep(self.name, &shorter) {
                     Ok(path) => path.display().to_string(),
-                    Err(error) => format!("(not kept: {error}) {}", shorter.escape_ascii()),
+                    Err(error) => {
+                        format!("(could not save the input: {error}) {}", shorter.escape_ascii())
+                    }
                 };
                 panic!("{}: {place}: {reason}", self.name);
             }
@@ -102,12 +104,12 @@ impl Target {
         );
     }
 
-    /// The inputs that are kept for it, by name.
-    fn kept(&self) -> Vec<(PathBuf, Vec<u8>)> {
+    /// Loads the target's saved corpus, sorted by path.
+    fn load_corpus(&self) -> Vec<(PathBuf, Vec<u8>)> {
         let entries = match fs::read_dir(corpus(self.name)) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
-            Err(error) => panic!("{}: its corpus: {error}", self.name),
+            Err(error) => panic!("{}: cannot list the corpus: {error}", self.name),
         };
         let read = |entry: io::Result<fs::DirEntry>| {
             let path = entry?.path();
@@ -115,14 +117,15 @@ impl Target {
         };
         let mut inputs: Vec<_> = match entries.map(read).collect() {
             Ok(inputs) => inputs,
-            Err(error) => panic!("{}: its corpus: {error}", self.name),
+            Err(error) => panic!("{}: cannot read the corpus: {error}", self.name),
         };
         inputs.sort();
         inputs
     }
 
-    /// An input that ends the process, or that is never done with, is found here.
-    fn set_aside(&self, input: &[u8]) {
+    /// Writes the current input to a temporary file, so that it can be recovered after an abort or
+    /// a hang.
+    fn save_current_input(&self, input: &[u8]) {
         let path = env::temp_dir().join(format!("navarch-fuzz-{}-{}", self.name, process::id()));
         if let Err(error) = fs::write(&path, input) {
             panic!("{}: {}: {error}", self.name, path.display());
@@ -130,16 +133,16 @@ impl Target {
     }
 }
 
-/// A number from the environment.
+/// Parses a number from an environment variable.
 fn variable<T: FromStr>(name: &str) -> Option<T> {
     let text = env::var(name).ok()?;
     match text.parse() {
         Ok(number) => Some(number),
-        Err(_) => panic!("{name}={text}: a number is wanted, without sign"),
+        Err(_) => panic!("{name}={text}: expected an unsigned integer"),
     }
 }
 
-/// The input that took longest, for people: it decides nothing.
+/// Tracks the slowest input, for reporting only.
 #[derive(Default)]
 struct Slowest {
     micros: u128,
@@ -147,7 +150,7 @@ struct Slowest {
 }
 
 impl Slowest {
-    #[allow(clippy::disallowed_methods, reason = "what is measured is told and decides nothing")]
+    #[allow(clippy::disallowed_methods, reason = "the measured time is only reported")]
     fn time<T>(&mut self, input: &[u8], run: impl FnOnce() -> T) -> T {
         let begun = Instant::now();
         let done = run();
@@ -161,7 +164,7 @@ impl Slowest {
 
 impl fmt::Display for Slowest {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "the slowest took {} us, with {} bytes", self.micros, self.bytes)
+        write!(formatter, "slowest input took {} us ({} bytes)", self.micros, self.bytes)
     }
 }
 
@@ -171,11 +174,10 @@ mod tests {
 
     use super::*;
 
-    /// Without it every target could pass because nothing is ever changed, or a finding be lost.
     #[test]
-    fn a_reader_that_panics_is_found_out() {
+    fn fuzzer_finds_shrinks_and_saves_panicking_input() {
         let reader = |input: &[u8]| {
-            // The length of a text, believed.
+            // The deliberate bug is that the length prefix is not validated.
             let (Some(length), Some(text)) = (input.get(1), input.get(2..)) else { return };
             if input[0] == 10 {
                 let _ = &text[..usize::from(*length)];

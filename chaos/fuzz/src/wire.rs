@@ -5,10 +5,10 @@ use crate::{
     random::Random,
 };
 
-/// How deep a message is looked into.
+/// Maximum nesting depth to which protobuf messages are parsed.
 const DEPTH: usize = 12;
 
-/// A field of a message, as its encoding alone tells.
+/// A protobuf field, decoded without a schema.
 #[derive(Clone, Debug)]
 struct Field {
     number: u64,
@@ -20,14 +20,14 @@ enum Value {
     Varint(u64),
     Fixed64([u8; 8]),
     Fixed32([u8; 4]),
-    /// Text or bytes, or a message that is too deep.
+    /// A string, bytes, or a message nested beyond the depth limit.
     Bytes(Vec<u8>),
-    /// Bytes that can be read as one.
+    /// Bytes that parse as a nested message.
     Message(Vec<Field>),
 }
 
-/// Changes a field, somewhere in the message that `input` is, and puts all lengths around it right; false if it is
-/// no message. `other` is a message that fields are taken from.
+/// Mutates one field of the protobuf message `input` and updates the enclosing length prefixes. May
+/// copy fields from the message `other`. Returns false if `input` is not a message.
 pub(crate) fn mutate(input: &mut Vec<u8>, other: &[u8], random: &mut Random) -> bool {
     let Some(mut fields) = parse(input, DEPTH).filter(|fields| !fields.is_empty()) else {
         return false;
@@ -67,8 +67,8 @@ fn change(fields: &mut Vec<Field>, others: &[Field], random: &mut Random) {
             }
         }
         4 => {
-            if let Some(stranger) = random.of(others) {
-                fields.insert(at, stranger.clone());
+            if let Some(other_field) = random.of(others) {
+                fields.insert(at, other_field.clone());
             }
         }
         5 if random.once_in(3) => fields[at].number = 1 + random.next() % 40,
@@ -87,7 +87,10 @@ fn replace(value: &mut Value, alike: Option<&Value>, random: &mut Random) {
             };
         }
         Value::Fixed64(bytes) => *bytes = double(random).to_le_bytes(),
-        #[allow(clippy::cast_possible_truncation, reason = "what is lost does not matter")]
+        #[allow(
+            clippy::cast_possible_truncation,
+            reason = "loss of precision is harmless in fuzz input"
+        )]
         Value::Fixed32(bytes) => *bytes = (double(random) as f32).to_le_bytes(),
         Value::Bytes(bytes) => replace_bytes(bytes, alike, random),
         Value::Message(_) => *value = Value::Bytes(Vec::new()),
@@ -190,13 +193,12 @@ fn array<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
 mod tests {
     use super::*;
 
-    /// `1: 150, 2: "name", 3: {1: 1.5, 2: {1: 7}}`.
+    /// A protobuf message with a varint field, a string field and a nested message.
     const MESSAGE: [u8; 23] =
         [8, 150, 1, 18, 4, b'n', b'a', b'm', b'e', 26, 12, 9, 0, 0, 0, 0, 0, 0, 248, 63, 16, 7, 0];
 
-    /// Without it mutations would end at the first length, and nothing within a message would ever be reached.
     #[test]
-    fn a_changed_message_is_still_one() {
+    fn mutated_protobuf_message_still_parses() {
         let message = &MESSAGE[..MESSAGE.len() - 1];
         let message: Vec<u8> = [&message[..9], &[26, 11], &message[11..]].concat();
         let fields = parse(&message, DEPTH).unwrap();

@@ -1,60 +1,60 @@
 use crate::record::{InvariantRecord, Verdict};
 
-/// Violations that are kept in words; further ones are counted.
-const MOST_WORDS: usize = 20;
+/// Maximum number of violation messages to store. Further violations are only counted.
+const MAX_MESSAGES: usize = 20;
 
-/// What a check came to.
+/// The result of a check: violations, inconclusive parts and statistics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Findings {
     checked: u64,
     violations: Vec<String>,
     further: u64,
     undecided: Vec<String>,
-    figures: Vec<String>,
+    statistics: Vec<String>,
 }
 
 impl Findings {
-    /// Notes that `count` more things were checked.
+    /// Adds `count` to the number of items checked.
     pub fn checked(&mut self, count: usize) {
         self.checked += count as u64;
     }
 
-    /// Notes something that must not be.
+    /// Records a violation.
     pub fn violated(&mut self, what: impl Into<String>) {
-        if self.violations.len() < MOST_WORDS {
+        if self.violations.len() < MAX_MESSAGES {
             self.violations.push(what.into());
         } else {
             self.further += 1;
         }
     }
 
-    /// Notes `what` unless it `holds`.
+    /// Records the violation `what` if `holds` is false.
     pub fn expect(&mut self, holds: bool, what: impl FnOnce() -> String) {
         if !holds {
             self.violated(what());
         }
     }
 
-    /// Notes that a part of the check came to no end, and why.
+    /// Records that part of the check was inconclusive, with the reason.
     pub fn undecided(&mut self, why: impl Into<String>) {
         self.undecided.push(why.into());
     }
 
-    /// Adds a figure that shows what was checked.
-    pub fn figure(&mut self, figure: impl Into<String>) {
-        self.figures.push(figure.into());
+    /// Adds a statistic that describes what was checked.
+    pub fn add_statistic(&mut self, statistic: impl Into<String>) {
+        self.statistics.push(statistic.into());
     }
 
-    /// Takes over what another check came to.
+    /// Merges the results of another check into this one.
     pub fn merge(&mut self, other: Self) {
         self.checked += other.checked;
         self.further += other.further;
         other.violations.into_iter().for_each(|violation| self.violated(violation));
         self.undecided.extend(other.undecided);
-        self.figures.extend(other.figures);
+        self.statistics.extend(other.statistics);
     }
 
-    /// What was found wrong, in words.
+    /// Returns the violation messages.
     pub fn violations(&self) -> Vec<String> {
         let mut violations = self.violations.clone();
         if self.further > 0 {
@@ -63,7 +63,8 @@ impl Findings {
         violations
     }
 
-    /// Violated if anything is wrong; unknown if a part came to no end or nothing was checked.
+    /// Returns `Violated` if there is any violation, `Unknown` if the check was inconclusive or
+    /// empty, and `Held` otherwise.
     pub fn verdict(&self) -> Verdict {
         if !self.violations.is_empty() {
             Verdict::Violated
@@ -74,19 +75,19 @@ impl Findings {
         }
     }
 
-    /// As a run leaves it behind, under the name of `invariant`.
+    /// Converts the findings to a record for the named invariant.
     pub fn record(&self, invariant: &str) -> InvariantRecord {
-        let told = match self.verdict() {
+        let description = match self.verdict() {
             Verdict::Violated => self.violations(),
             Verdict::Unknown if self.undecided.is_empty() => vec!["nothing to check".to_owned()],
             Verdict::Unknown => self.undecided.clone(),
-            Verdict::Held => self.figures.clone(),
+            Verdict::Held => self.statistics.clone(),
         };
         InvariantRecord {
             invariant: invariant.to_owned(),
             verdict: self.verdict(),
             checked: self.checked,
-            evidence: told.join("; "),
+            evidence: description.join("; "),
         }
     }
 }
@@ -95,21 +96,20 @@ impl Findings {
 mod tests {
     use super::*;
 
-    /// Without it a check that never ended, or that saw nothing, would pass.
     #[test]
-    fn only_what_was_checked_to_the_end_holds() {
+    fn verdict_is_held_only_for_complete_non_empty_check() {
         let mut findings = Findings::default();
         assert_eq!(findings.verdict(), Verdict::Unknown);
         assert_eq!(findings.record("a").evidence, "nothing to check");
         findings.checked(2);
-        findings.figure("2 keys");
+        findings.add_statistic("2 keys");
         assert_eq!(findings.record("a").evidence, "2 keys");
         assert_eq!(findings.verdict(), Verdict::Held);
         findings.undecided("key b took too long");
         assert_eq!(findings.verdict(), Verdict::Unknown);
         assert_eq!(findings.record("a").evidence, "key b took too long");
         let mut other = Findings::default();
-        (0..MOST_WORDS + 2).for_each(|number| other.violated(number.to_string()));
+        (0..MAX_MESSAGES + 2).for_each(|number| other.violated(number.to_string()));
         findings.merge(other);
         assert_eq!(findings.verdict(), Verdict::Violated);
         assert!(findings.record("a").evidence.ends_with("; 19; and 2 more"));

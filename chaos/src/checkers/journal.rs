@@ -1,4 +1,4 @@
-//! Whether journals have no gap, tell the same on all replicas, and were told whole to those who watched them.
+//! Checks that event logs have no gaps, match across replicas, and reach watchers completely.
 
 use std::collections::BTreeMap;
 
@@ -6,26 +6,26 @@ use navarch_proto::api::FleetEvent;
 
 use super::Findings;
 
-/// Finds gaps and duplicates in each replica's journal. Its oldest events may be gone, none in between.
+/// Finds gaps and duplicates in each replica's event log. The oldest events may have been pruned.
 pub fn check_contiguous(journals: &BTreeMap<String, Vec<FleetEvent>>) -> Findings {
     let mut findings = Findings::default();
     for (replica, events) in journals {
         let indices: Vec<_> = events.iter().map(|event| event.index).collect();
         findings.checked(indices.len());
-        findings.merge(follow_each_other(replica, &indices));
+        findings.merge(check_consecutive(replica, &indices));
     }
-    findings.figure(format!("journals of {} replicas", journals.len()));
+    findings.add_statistic(format!("event logs of {} replicas", journals.len()));
     findings
 }
 
-/// Finds events that two replicas tell differently under one index.
+/// Finds indices at which two replicas have different events.
 pub fn check_equal(journals: &BTreeMap<String, Vec<FleetEvent>>) -> Findings {
     let mut findings = Findings::default();
-    let mut told: BTreeMap<u64, (&str, &FleetEvent)> = BTreeMap::new();
+    let mut first_seen: BTreeMap<u64, (&str, &FleetEvent)> = BTreeMap::new();
     for (replica, events) in journals {
         for event in events {
-            let Some((first, known)) = told.get(&event.index) else {
-                told.insert(event.index, (replica, event));
+            let Some((first, known)) = first_seen.get(&event.index) else {
+                first_seen.insert(event.index, (replica, event));
                 continue;
             };
             findings.checked(1);
@@ -34,30 +34,30 @@ pub fn check_equal(journals: &BTreeMap<String, Vec<FleetEvent>>) -> Findings {
             });
         }
     }
-    findings.figure(format!("{} events of {} replicas", told.len(), journals.len()));
+    findings.add_statistic(format!("{} events of {} replicas", first_seen.len(), journals.len()));
     findings
 }
 
-/// Finds gaps and duplicates in `indices`, which a watch told that began after `since` and was resumed however
-/// often.
+/// Finds gaps and duplicates in the event `indices` received by a watch that started after `since`,
+/// across any number of reconnects.
 pub fn check_watch(watcher: &str, since: u64, indices: &[u64]) -> Findings {
     let mut findings = Findings::default();
     findings.checked(indices.len());
     if let Some(first) = indices.first() {
         let expected = since + 1;
         findings.expect(*first == expected, || {
-            format!("{watcher} asked for event {expected} and was first told {first}")
+            format!("{watcher} requested event {expected} but first received event {first}")
         });
     }
-    findings.merge(follow_each_other(watcher, indices));
+    findings.merge(check_consecutive(watcher, indices));
     findings
 }
 
-fn follow_each_other(who: &str, indices: &[u64]) -> Findings {
+fn check_consecutive(who: &str, indices: &[u64]) -> Findings {
     let mut findings = Findings::default();
     for pair in indices.windows(2) {
         findings.expect(pair[1] == pair[0] + 1, || {
-            format!("{who} tells event {} after event {}", pair[1], pair[0])
+            format!("{who} has event {} directly after event {}", pair[1], pair[0])
         });
     }
     findings
@@ -80,9 +80,8 @@ mod tests {
         of.iter().enumerate().map(journal).collect()
     }
 
-    /// Without it a replica could drop an event, tell one twice, or tell a story of its own.
     #[test]
-    fn gaps_duplicates_and_differences_are_found() {
+    fn event_log_check_detects_gaps_duplicates_and_differences() {
         type Row<'a> = (&'a [&'a [(u64, &'a str)]], Verdict, Verdict);
         let table: [Row<'_>; 6] = [
             (&[], Unknown, Unknown),
@@ -99,9 +98,8 @@ mod tests {
         }
     }
 
-    /// Without it a watch that is resumed could skip what happened in between, or tell it twice.
     #[test]
-    fn watches_are_whole() {
+    fn watch_check_detects_skipped_and_repeated_events() {
         let table: [(u64, &[u64], Verdict); 5] = [
             (4, &[5, 6, 7], Held),
             (4, &[], Unknown),

@@ -1,23 +1,23 @@
-//! What can be said of histories and replicas by themselves, without knowing what a fleet is.
+//! Consistency checks for histories and replicas that need no knowledge of fleets.
 //!
-//! | file | finds |
+//! | file | purpose |
 //! |---|---|
-//! | `findings` | [`Findings`]: what a check came to, in words and figures |
-//! | [`registers`] | reads and writes that fit no order of single steps: stale reads, lost writes, writes that come and go |
-//! | `register_model` | a register as the search sees it |
-//! | `stretches` | a long history of one register cut where its value is known, so that searches stay short |
-//! | [`sets`] | elements that were acknowledged and are gone, that nobody added, that are there twice |
-//! | [`journal`] | gaps, duplicates, and replicas that tell different stories |
-//! | [`sessions`] | a client that is shown an older state than it was shown before |
-//! | [`states`] | replicas that applied the same and are not the same |
+//! | `findings` | [`Findings`]: the violations and statistics from a check |
+//! | [`registers`] | detects non-linearizable histories, such as stale reads and lost writes |
+//! | `register_model` | the register model for the linearizability search |
+//! | `segments` | splits a long register history where the value is known, to keep searches short |
+//! | [`sets`] | detects lost, unexpected and duplicate elements |
+//! | [`journal`] | detects gaps, duplicates and differences between replicas' event logs |
+//! | [`sessions`] | detects a client that reads an older state after a newer one |
+//! | [`states`] | detects replicas whose states differ at the same applied index |
 
 mod findings;
 pub mod journal;
 mod register_model;
 pub mod registers;
+mod segments;
 pub mod sessions;
 pub mod sets;
 pub mod states;
-mod stretches;
 
 pub use findings::Findings;

@@ -1,51 +1,51 @@
 use porcupine_rs::Model;
 
-/// A register as the search sees it.
+/// The sequential register model for the linearizability search.
 #[derive(Clone, Debug)]
 pub(super) struct RegisterModel;
 
-/// What a register holds.
+/// The state of a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Holds {
-    /// Whatever it held before anybody looked; the first read tells.
+pub(super) enum RegisterState {
+    /// The unknown initial value, which the first read determines.
     Anything,
-    /// A value; none: there is no such register.
+    /// A known value, or `None` if the register does not exist.
     Known(Option<u64>),
 }
 
-/// A step that a register takes, with what the client was told of it.
+/// A register operation and the result that the client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// It was read, and held this.
+    /// A read that returned this value.
     Read(Option<u64>),
-    /// It was set.
+    /// A write of this value.
     Write(u64),
-    /// It was set if it held what was expected; whether it did is unknown if nobody was told.
+    /// A compare-and-set. `swapped` is `None` if the client received no response.
     CompareAndSet { expected: u64, value: u64, swapped: Option<bool> },
 }
 
 impl Model for RegisterModel {
-    type State = Holds;
+    type State = RegisterState;
     type Op = Step;
     type Metadata = ();
 
-    fn init() -> Holds {
-        Holds::Anything
+    fn init() -> RegisterState {
+        RegisterState::Anything
     }
 
-    fn step(held: &Holds, step: &Step) -> (bool, Holds) {
+    fn step(held: &RegisterState, step: &Step) -> (bool, RegisterState) {
         match (*step, *held) {
-            (Step::Read(value), Holds::Anything) => (true, Holds::Known(value)),
-            (Step::Read(value), Holds::Known(known)) => (value == known, *held),
-            (Step::Write(value), _) => (true, Holds::Known(Some(value))),
-            (Step::CompareAndSet { value, swapped: Some(true), .. }, Holds::Anything) => {
-                (true, Holds::Known(Some(value)))
+            (Step::Read(value), RegisterState::Anything) => (true, RegisterState::Known(value)),
+            (Step::Read(value), RegisterState::Known(known)) => (value == known, *held),
+            (Step::Write(value), _) => (true, RegisterState::Known(Some(value))),
+            (Step::CompareAndSet { value, swapped: Some(true), .. }, RegisterState::Anything) => {
+                (true, RegisterState::Known(Some(value)))
             }
-            (Step::CompareAndSet { .. }, Holds::Anything) => (true, *held),
-            (Step::CompareAndSet { expected, value, swapped }, Holds::Known(known)) => {
+            (Step::CompareAndSet { .. }, RegisterState::Anything) => (true, *held),
+            (Step::CompareAndSet { expected, value, swapped }, RegisterState::Known(known)) => {
                 let finds = known == Some(expected);
-                let after = if finds { Holds::Known(Some(value)) } else { *held };
-                (swapped.is_none_or(|told| told == finds), after)
+                let after = if finds { RegisterState::Known(Some(value)) } else { *held };
+                (swapped.is_none_or(|reported| reported == finds), after)
             }
         }
     }

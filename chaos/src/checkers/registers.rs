@@ -1,17 +1,19 @@
-//! Whether the calls of each register fit an order of single steps, each between its beginning and its end: they
-//! are linearizable. Registers are independent of each other, and searched one by one.
+//! Checks that each register's history is linearizable. Registers are independent, so each is
+//! searched separately.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use porcupine_rs::{CheckResult, check_operations_timeout};
 
-use super::{Findings, stretches};
+use super::{Findings, segments};
 use crate::history::{Event, PastCall};
 
-/// How long the search of one stretch of one register may take. What has no result by then is no pass.
+/// Time limit for searching one segment of a register's history. A timeout is inconclusive, not a
+/// pass.
 pub const SEARCH_LIMIT: Duration = Duration::from_secs(30);
 
-/// Searches the calls of each register of `history`, each stretch for `limit` of real time at most.
+/// Checks every register in `history` for linearizability, spending at most `limit` of real time
+/// per segment.
 pub fn check(history: &[Event], limit: Duration) -> Findings {
     let mut findings = Findings::default();
     let calls = PastCall::all(history);
@@ -24,12 +26,12 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
     let mut stretches = 0;
     for (key, calls) in &registers {
         findings.checked(calls.len());
-        for stretch in stretches::of(calls) {
+        for stretch in segments::of(calls) {
             stretches += 1;
             let bounds = (stretch.first(), stretch.last());
-            let told = match bounds {
+            let description = match bounds {
                 (Some(first), Some(last)) => format!(
-                    "{key}: its {} calls that begin at events {} to {}",
+                    "{key}: the {} calls starting at events {} to {}",
                     stretch.len(),
                     first.call_time,
                     last.call_time
@@ -38,17 +40,19 @@ pub fn check(history: &[Event], limit: Duration) -> Findings {
             };
             match check_operations_timeout(&stretch, limit) {
                 CheckResult::Ok => {}
-                CheckResult::Illegal => findings.violated(format!("{told} fit no order")),
+                CheckResult::Illegal => {
+                    findings.violated(format!("{description} are not linearizable"))
+                }
                 CheckResult::Unknown => {
                     findings
-                        .undecided(format!("{told} were searched for {limit:?} without a result"));
+                        .undecided(format!("{description} could not be checked within {limit:?}"));
                 }
             }
         }
     }
     let open = calls.iter().filter(|call| call.operation.key().is_some() && !call.is_ok()).count();
-    findings.figure(format!(
-        "{} registers in {stretches} stretches, {open} calls of them without an answer",
+    findings.add_statistic(format!(
+        "{} registers in {stretches} segments, {open} calls without a response",
         registers.len()
     ));
     findings
@@ -62,7 +66,7 @@ mod tests {
         record::Verdict::{self, Held, Unknown, Violated},
     };
 
-    /// An operation and what its answer carries.
+    /// An operation and the value in its response.
     type Answered = (Operation, Option<Value>);
 
     fn write(value: u64) -> Operation {
@@ -93,17 +97,16 @@ mod tests {
         check(&recorder.events(), SEARCH_LIMIT).verdict()
     }
 
-    /// Without it nobody knows whether the search finds anything: each of the bad ones is a way to lose data.
     #[test]
-    fn known_histories_are_judged_as_they_must_be() {
-        let swapped = |told| Some(Value::Swapped(told));
+    fn linearizability_check_classifies_known_histories() {
+        let swapped = |description| Some(Value::Swapped(description));
         let table: [(&str, Verdict, &[Answered]); 9] = [
             ("no calls", Unknown, &[]),
             ("last write read", Held, &[(write(1), None), (write(2), None), (read(), shown(2))]),
-            ("what was there before", Held, &[(read(), shown(9)), (read(), shown(9))]),
+            ("initial value read", Held, &[(read(), shown(9)), (read(), shown(9))]),
             ("stale read", Violated, &[(write(1), None), (write(2), None), (read(), shown(1))]),
             ("lost write", Violated, &[(read(), shown(0)), (write(1), None), (read(), shown(0))]),
-            ("from nowhere", Violated, &[(write(1), None), (read(), shown(7))]),
+            ("value never written", Violated, &[(write(1), None), (read(), shown(7))]),
             ("gone", Violated, &[(write(1), None), (read(), Some(Value::Register(None)))]),
             ("swapped", Held, &[(write(1), None), (swap(1, 2), swapped(true)), (read(), shown(2))]),
             ("swapped wrongly", Violated, &[(write(1), None), (swap(3, 2), swapped(true))]),
@@ -113,9 +116,8 @@ mod tests {
         }
     }
 
-    /// Without it a read that saw a write could be followed by one that does not.
     #[test]
-    fn a_write_that_was_seen_stays_seen() {
+    fn reading_old_value_after_new_value_is_a_violation() {
         for (second, expected) in [(1, Held), (0, Violated)] {
             let recorder = one_after_the_other(&[(write(0), None)]);
             let open = recorder.invoke(1, 1, write(1));
@@ -126,10 +128,8 @@ mod tests {
         }
     }
 
-    /// Without it a refused write that took effect would pass, or one of unknown end would be called a violation
-    /// whenever it takes effect late, or never.
     #[test]
-    fn only_a_write_of_unknown_end_may_take_effect_afterwards() {
+    fn only_write_with_unknown_outcome_may_take_effect_later() {
         let begun = |end: fn(crate::history::OpenCall), reads: &[u64]| {
             let recorder = one_after_the_other(&[(write(0), None)]);
             end(recorder.invoke(1, 1, write(1)));
@@ -147,9 +147,8 @@ mod tests {
         assert_eq!(begun(fail, &[0, 1]), Violated);
     }
 
-    /// Without it one bad register among good ones could be missed, or the good ones be blamed.
     #[test]
-    fn registers_are_judged_one_by_one() {
+    fn violation_is_reported_only_for_the_affected_register() {
         let recorder = one_after_the_other(&[(write(1), None), (read(), shown(1))]);
         let other = |value| Operation::Write { key: "other".to_owned(), value };
         recorder.invoke(0, 0, other(5)).ok(0, None, None);
@@ -161,11 +160,11 @@ mod tests {
         assert!(findings.violations()[0].starts_with("other: "), "{:?}", findings.violations());
     }
 
-    /// Without it a search that is given up on would count as a pass.
     #[test]
-    fn a_search_without_a_result_is_no_pass() {
+    fn linearizability_search_timeout_yields_unknown_verdict() {
         let recorder = one_after_the_other(&[(write(0), None)]);
-        // Forty writes of unknown end, and a read that none of them explains: every subset is tried.
+        // Forty writes with unknown outcomes and reads that they cannot explain force the search to
+        // try every subset.
         for value in 1..=40 {
             recorder.invoke(1, 1, write(value)).info(1, "silence".to_owned());
         }
@@ -177,9 +176,8 @@ mod tests {
         assert_eq!(findings.verdict(), Unknown, "{findings:?}");
     }
 
-    /// Without it long runs could not be searched, or what happens around a cut would go unseen.
     #[test]
-    fn long_histories_are_cut_and_nothing_is_lost_between() {
+    fn long_history_is_split_without_missing_violations() {
         let long = |stale_at: Option<u64>| {
             let recorder = Recorder::default();
             recorder.invoke(0, 9, write(1_000_000)).info(0, "silence".to_owned());
@@ -193,8 +191,8 @@ mod tests {
         };
         let whole = long(None);
         assert_eq!(whole.verdict(), Held, "{whole:?}");
-        assert!(whole.record("r").evidence.contains("in 17 stretches"), "{whole:?}");
-        // Around the place of a cut, and elsewhere.
+        assert!(whole.record("r").evidence.contains("in 17 segments"), "{whole:?}");
+        // The stale reads are placed both near a segment boundary and far from one.
         for stale_at in [1_234, 249, 250, 251] {
             assert_eq!(long(Some(stale_at)).verdict(), Violated, "{stale_at}");
         }

@@ -1,34 +1,35 @@
-//! Whether a client was ever shown an older state than it had been shown before, whichever replicas it asked, and
-//! whether each page of the journal went on where it was asked to.
+//! Checks that each client's reads are monotonic across replicas, and that each page of the event
+//! log starts at the requested index.
 
 use std::collections::BTreeMap;
 
 use super::{Findings, journal};
 use crate::history::{End, Event, Operation, PastCall, Value};
 
-/// Finds answers that reflect an older index than an earlier answer to the same client.
+/// Finds responses with a lower index than an earlier response to the same client.
 pub fn check_forward(history: &[Event]) -> Findings {
     let mut findings = Findings::default();
-    // Of each client the newest index that it was shown, and where that answer ends.
+    // For each client, this holds each response's position in the history and the highest index
+    // seen by then.
     let mut shown: BTreeMap<u32, Vec<(usize, u64)>> = BTreeMap::new();
     for call in PastCall::all(history) {
         let End::Ok { at, index: Some(index), .. } = call.end else { continue };
         let before = shown.entry(call.client).or_default();
         findings.checked(1);
-        // Only what came back before this was sent binds it; a client's calls follow each other, so look back a little.
+        // Only responses that arrived before this call started constrain its index.
         let newest = before.iter().rev().find(|(ended, _)| *ended < call.began);
         if let Some((_, newest)) = newest {
             findings.expect(index >= *newest, || {
-                format!("client {} was shown index {index} after {newest}", call.client)
+                format!("client {} saw index {index} after index {newest}", call.client)
             });
         }
         before.push((at, index.max(newest.map_or(0, |(_, newest)| *newest))));
     }
-    findings.figure(format!("answers to {} clients", shown.len()));
+    findings.add_statistic(format!("responses to {} clients", shown.len()));
     findings
 }
 
-/// Finds pages of the journal that did not begin where they were asked to, or have gaps.
+/// Finds event log pages that do not start at the requested index, or that have gaps.
 pub fn check_pages(history: &[Event]) -> Findings {
     let (mut findings, mut pages) = (Findings::default(), 0);
     for call in PastCall::all(history) {
@@ -40,7 +41,7 @@ pub fn check_pages(history: &[Event]) -> Findings {
             pages += 1;
         }
     }
-    findings.figure(format!("{pages} pages"));
+    findings.add_statistic(format!("{pages} pages"));
     findings
 }
 
@@ -56,15 +57,14 @@ mod tests {
         Operation::Read { key: "k".to_owned() }
     }
 
-    /// Without it a client that changes replicas could be thrown back in time.
     #[test]
-    fn a_client_is_never_shown_less_than_before() {
+    fn decreasing_index_for_one_client_is_a_violation() {
         let recorder = Recorder::default();
         assert_eq!(check_forward(&recorder.events()).verdict(), Unknown);
         for (client, index) in [(1, 5), (2, 3), (1, 5), (2, 4)] {
             recorder.invoke(0, client, read()).ok(0, None, Some(index));
         }
-        // Two calls of a client at once bind each other to nothing.
+        // Concurrent calls from one client may return indices in any order.
         let open = recorder.invoke(0, 2, read());
         recorder.invoke(0, 2, read()).ok(0, None, Some(9));
         open.ok(0, None, Some(8));
@@ -73,9 +73,8 @@ mod tests {
         assert_eq!(check_forward(&recorder.events()).verdict(), Violated);
     }
 
-    /// Without it a page of the journal could leave out what its reader has not seen.
     #[test]
-    fn pages_go_on_where_they_were_asked_to() {
+    fn event_page_must_start_at_requested_index() {
         for (indices, expected) in [(vec![4, 5], Held), (vec![5, 6], Violated), (vec![], Unknown)] {
             let recorder = Recorder::default();
             let page = recorder.invoke(0, 0, Operation::ReadJournal { since: 3 });

@@ -1,11 +1,11 @@
-//! What a set holds at the end, by every scan of it, against what clients were told.
+//! Compares the final scans of a set with the results that clients received.
 
 use std::collections::BTreeMap;
 
 use super::Findings;
 use crate::history::{End, Event, Operation, PastCall, Value};
 
-/// Finds elements that were acknowledged and are missing in a scan that began afterwards.
+/// Finds acknowledged elements that are missing from a later scan.
 pub fn check_kept(history: &[Event]) -> Findings {
     let calls = PastCall::all(history);
     let (mut findings, mut scans) = (Findings::default(), 0);
@@ -19,15 +19,15 @@ pub fn check_kept(history: &[Event]) -> Findings {
             }
             findings.checked(1);
             findings.expect(scan.elements.contains_key(element), || {
-                format!("lost: {} has no {element} of {set}, which was acknowledged", scan.replica)
+                format!("lost: {} is missing acknowledged element {element} of {set}", scan.replica)
             });
         }
     }
-    findings.figure(format!("{scans} scans"));
+    findings.add_statistic(format!("{scans} scans"));
     findings
 }
 
-/// Finds elements that nobody added, or whose addition was refused.
+/// Finds elements that no client added, or whose addition was rejected.
 pub fn check_phantoms(history: &[Event]) -> Findings {
     let calls = PastCall::all(history);
     let mut findings = Findings::default();
@@ -43,18 +43,18 @@ pub fn check_phantoms(history: &[Event]) -> Findings {
         for element in scan.elements.keys() {
             let what = match added.get(&(scan.set, element)) {
                 Some(true) => continue,
-                Some(false) => "which was refused",
-                None => "which nobody sent",
+                Some(false) => "which was rejected",
+                None => "which no client sent",
             };
             let Scan { replica, set, .. } = scan;
             findings.violated(format!("phantom: {replica} has {element} of {set}, {what}"));
         }
     }
-    findings.figure(format!("{} elements were sent", added.len()));
+    findings.add_statistic(format!("{} elements were sent", added.len()));
     findings
 }
 
-/// Finds elements that are there more than once.
+/// Finds elements that appear more than once in a scan.
 pub fn check_single(history: &[Event]) -> Findings {
     let calls = PastCall::all(history);
     let mut findings = Findings::default();
@@ -66,11 +66,11 @@ pub fn check_single(history: &[Event]) -> Findings {
             });
         }
     }
-    findings.figure("each is there once".to_owned());
+    findings.add_statistic("each element appears once".to_owned());
     findings
 }
 
-/// A list of a set that was answered.
+/// A successful scan of a set on one replica.
 struct Scan<'a> {
     replica: &'a str,
     set: &'a str,
@@ -108,15 +108,14 @@ mod tests {
         let elements = elements.iter().map(|&(element, times)| (element.to_owned(), times));
         let scan = Operation::Scan { set: "s".to_owned(), replica: "r1".to_owned() };
         let scan = recorder.invoke(2, 0, scan);
-        // It is acknowledged after the scan began.
+        // This addition is acknowledged after the scan started, so the scan may omit it.
         recorder.invoke(2, 1, add("late")).ok(3, None, None);
         scan.ok(4, Some(Value::Elements(elements.collect())), None);
         recorder.events()
     }
 
-    /// Without it the checks could pass over the very things they are for.
     #[test]
-    fn each_kind_of_violation_is_found_by_its_check_alone() {
+    fn each_set_violation_is_detected_only_by_its_check() {
         type Row<'a> = (&'a [(&'a str, u64)], [Verdict; 3]);
         let table: [Row<'_>; 7] = [
             (&[("kept", 1)], [Held, Held, Held]),
@@ -134,9 +133,8 @@ mod tests {
         }
     }
 
-    /// Without it a history that nobody scanned at its end would pass.
     #[test]
-    fn without_a_scan_nothing_is_known() {
+    fn set_verdict_is_unknown_without_a_scan() {
         let recorder = Recorder::default();
         let add = Operation::Add { set: "s".to_owned(), element: "a".to_owned() };
         recorder.invoke(0, 0, add).ok(1, None, None);

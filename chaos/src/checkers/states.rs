@@ -1,21 +1,22 @@
-//! Whether replicas that have applied the same are the same.
+//! Checks that replicas at the same applied index have the same state.
 
 use std::collections::BTreeMap;
 
 use super::Findings;
 
-/// What a replica has applied, and what came of it.
+/// A replica's applied index and state hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AppliedState {
-    /// The replica.
+    /// The replica name.
     pub replica: String,
-    /// The log index up to which it has applied.
+    /// The last applied log index.
     pub index: u64,
-    /// The hash of its state there.
+    /// The hash of the replica's state at that index.
     pub hash: String,
 }
 
-/// Finds replicas whose states differ at one applied index. Two states at the same index are needed to say anything.
+/// Finds replicas whose states differ at the same applied index. The verdict is unknown unless two
+/// states share an index.
 pub fn check(states: &[AppliedState]) -> Findings {
     let mut findings = Findings::default();
     let mut first_at: BTreeMap<u64, &AppliedState> = BTreeMap::new();
@@ -34,7 +35,7 @@ pub fn check(states: &[AppliedState]) -> Findings {
         });
     }
     if let Some((index, first)) = first_at.first_key_value() {
-        findings.figure(format!("{} at {index}", first.hash));
+        findings.add_statistic(format!("{} at {index}", first.hash));
     }
     findings
 }
@@ -44,9 +45,8 @@ mod tests {
     use super::*;
     use crate::record::Verdict::{Held, Unknown, Violated};
 
-    /// Without it replicas could drift apart, or one look could pass for a comparison.
     #[test]
-    fn states_are_compared_at_equal_indices() {
+    fn state_hashes_are_compared_only_at_equal_indices() {
         let state = |index, hash: &str| AppliedState {
             replica: "r".to_owned(),
             index,

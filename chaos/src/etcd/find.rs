@@ -6,10 +6,12 @@ use std::{
 
 use crate::proc::named_program;
 
-/// Where `tests/peers/install.sh` puts Python packages, among them one that carries etcd.
+/// The directory where `tests/peers/install.sh` installs Python packages, one of which bundles
+/// etcd.
 const PEERS: &str = "target/peers/lib";
 
-/// The etcd program: `given`, or one on the path, or the one that `tests/peers/install.sh` installs.
+/// Returns the etcd binary: `given` if set, otherwise the one on `PATH` or the one installed by
+/// `tests/peers/install.sh`.
 pub fn find_etcd(given: Option<PathBuf>) -> Option<PathBuf> {
     let candidates: Vec<PathBuf> = match given {
         Some(path) => vec![path],
@@ -18,22 +20,22 @@ pub fn find_etcd(given: Option<PathBuf>) -> Option<PathBuf> {
     candidates.into_iter().find(|path| path.is_file() && !is_script(path))
 }
 
-/// An etcd program that is named on the command line.
+/// Validates an etcd path given on the command line.
 ///
 /// # Errors
 ///
-/// If there is none, or a script in its place.
+/// Fails if the file does not exist or is a script.
 pub fn etcd_program(text: &str) -> Result<PathBuf, String> {
     let path = named_program(text)?;
     if is_script(&path) {
-        let why =
-            "it is a script, which would take etcd's signals: name the program that it starts";
+        let why = "this is a wrapper script, which would intercept signals meant for etcd; pass the \
+             path of the etcd binary instead";
         return Err(why.to_owned());
     }
     Ok(path)
 }
 
-/// A script that starts the program would take our signals in its place.
+/// Returns whether `path` is a script. A wrapper script would intercept signals meant for etcd.
 fn is_script(path: &Path) -> bool {
     let mut start = [0; 2];
     let read = fs::File::open(path).and_then(|mut file| file.read_exact(&mut start));

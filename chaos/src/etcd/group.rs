@@ -18,37 +18,37 @@ use crate::{
     host::Host,
     proc::{
         Process, free_ports,
-        links::{Links, Party},
+        links::{LinkEndpoint, Links},
     },
     wait::until,
 };
 
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 
-/// How long a new group may take to elect.
+/// Timeout for a new etcd cluster to elect a leader.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// How long a replica that is looked at may take to answer.
-const LOOK_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for a status request to one replica.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Replicas, each a process; they end with this value.
+/// A cluster of etcd processes, which are killed on drop.
 pub struct EtcdGroup {
     pub(super) host: Host,
-    /// `host:port` of each replica.
+    /// The client address of each replica, as `host:port`.
     pub(super) addresses: Vec<String>,
     pub(super) processes: Vec<Process>,
     pub(super) links: Option<Links>,
 }
 
-/// Where a replica listens, and where the others reach it.
-struct Seat {
+/// An etcd member's name, listen addresses and advertised peer address.
+struct MemberAddresses {
     name: String,
     client: String,
     peer: String,
     reach: String,
 }
 
-impl Seat {
+impl MemberAddresses {
     fn arguments(&self, directory: &Path, initial: &str) -> Vec<String> {
         let Self { name, client, peer, reach } = self;
         let data_dir = directory.join(name).display().to_string();
@@ -67,13 +67,13 @@ impl Seat {
 }
 
 impl EtcdGroup {
-    /// Starts `replicas` of the `program` in its default configuration, with their data in `directory`, and
-    /// waits until they have a leader. If `linked`, they reach each other through proxies, which can cut each
-    /// direction of each pair.
+    /// Starts `replicas` etcd processes with default settings and data in `directory`, and waits
+    /// for a leader. If `linked` is set, peer traffic passes through proxies that can block each
+    /// direction of each link.
     ///
     /// # Errors
     ///
-    /// If they do not start.
+    /// Fails if the cluster does not start.
     pub async fn start(
         host: &Host,
         program: &Path,
@@ -82,54 +82,56 @@ impl EtcdGroup {
     ) -> Result<Self, ChaosError> {
         let ports = free_ports(3 * replicas).map_err(ChaosError::system("find free ports"))?;
         let mut links = linked.then(|| Links::new(host));
-        let seat = |at: usize| Seat {
+        let member = |at: usize| MemberAddresses {
             name: format!("e{at}"),
             client: local(ports[at]),
             peer: local(ports[replicas + at]),
             reach: local(ports[if linked { 2 * replicas } else { replicas } + at]),
         };
-        let seats: Vec<_> = (0..replicas).map(seat).collect();
+        let members: Vec<_> = (0..replicas).map(member).collect();
         if let Some(links) = &mut links {
-            for (at, seat) in seats.iter().enumerate() {
-                links.open(ports[2 * replicas + at], Party::Replica(at), &seat.peer)?;
+            for (at, member) in members.iter().enumerate() {
+                links.open(ports[2 * replicas + at], LinkEndpoint::Replica(at), &member.peer)?;
             }
         }
-        let initial = seats.iter().map(|seat| format!("{}=http://{}", seat.name, seat.reach));
+        let initial =
+            members.iter().map(|member| format!("{}=http://{}", member.name, member.reach));
         let initial = initial.collect::<Vec<_>>().join(",");
         let mut group =
             Self { host: host.clone(), addresses: Vec::new(), processes: Vec::new(), links };
-        fs::create_dir_all(directory).map_err(ChaosError::system("make etcd's directory"))?;
-        for (at, seat) in seats.into_iter().enumerate() {
-            let log = directory.join(format!("{}.log", seat.name));
-            let arguments = seat.arguments(directory, &initial);
-            group.processes.push(Process::new(&seat.name, program, arguments, log));
-            group.addresses.push(seat.client);
+        fs::create_dir_all(directory)
+            .map_err(ChaosError::system("create the etcd data directory"))?;
+        for (at, member) in members.into_iter().enumerate() {
+            let log = directory.join(format!("{}.log", member.name));
+            let arguments = member.arguments(directory, &initial);
+            group.processes.push(Process::new(&member.name, program, arguments, log));
+            group.addresses.push(member.client);
             group.start_replica(at)?;
         }
         group.leader().await?;
         Ok(group)
     }
 
-    /// The network between the replicas, if it can be cut.
+    /// Returns the proxies between the replicas, if the cluster was started with them.
     pub fn links(&mut self) -> Option<&mut Links> {
         self.links.as_mut()
     }
 
-    /// The address of the leader, `host:port`, and etcd's version.
+    /// Returns the leader's address (`host:port`) and the etcd version.
     ///
     /// # Errors
     ///
-    /// If there is none, or a process ended.
+    /// Fails if no leader is elected or a process has exited.
     pub async fn leader(&mut self) -> Result<(String, String), ChaosError> {
         self.processes.iter_mut().try_for_each(Process::check_running)?;
         let (index, status) = self.leading().await?;
         Ok((self.addresses[index].clone(), status.version))
     }
 
-    /// Waits for the replica that leads: its index, and what it says. Of several that believe so it is the one of
-    /// the highest term.
+    /// Waits for a leader and returns its index and status. If several replicas claim leadership,
+    /// the highest term wins.
     pub(super) async fn leading(&self) -> Result<(usize, StatusResponse), ChaosError> {
-        until(&self.host, "a leader of etcd", START_LIMIT, || async {
+        until(&self.host, "etcd leader election", START_LIMIT, || async {
             let (mut last, mut found) = (String::new(), None::<(usize, StatusResponse)>);
             for (index, answer) in self.statuses().await {
                 match answer {
@@ -150,33 +152,35 @@ impl EtcdGroup {
         .await
     }
 
-    /// What each running replica says, in the order of their indices.
+    /// Returns the status of each running replica, in index order.
     async fn statuses(&self) -> Vec<(usize, Result<StatusResponse, String>)> {
         let running =
             (0..self.addresses.len()).filter(|&index| self.processes[index].id().is_some());
-        let looks = running.map(|index| async move { (index, self.status(index).await) });
-        join_all(looks).await
+        let requests = running.map(|index| async move { (index, self.status(index).await) });
+        join_all(requests).await
     }
 
-    /// What replica `index` says.
+    /// Returns the status of replica `index`.
     pub(super) async fn status(&self, index: usize) -> Result<StatusResponse, String> {
-        let look = self.host.clock.timeout(LOOK_LIMIT, status(&self.addresses[index])).await;
-        look.unwrap_or_else(|_| Err(format!("no answer within {LOOK_LIMIT:?}")))
+        let response =
+            self.host.clock.timeout(STATUS_TIMEOUT, status(&self.addresses[index])).await;
+        response.unwrap_or_else(|_| Err(format!("no response within {STATUS_TIMEOUT:?}")))
     }
 }
 
-/// Whether it is the leader that says so.
+/// Returns whether the replica that sent `status` is the leader.
 fn leads(status: &StatusResponse) -> bool {
     let own = status.header.as_ref().map_or(0, |header| header.member_id);
     status.leader != 0 && status.leader == own
 }
 
-/// A connection to `address`, `host:port`.
+/// Connects to `address`, given as `host:port`.
 pub(super) async fn connect(address: &str) -> Result<Channel, String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"));
     let endpoint = endpoint.map_err(|error| error.to_string())?;
     let address = address.to_owned();
-    // Requests share system calls as those of our own client do, so that the comparison is of the servers.
+    // Socket writes are batched as in the Navarch client, so that the comparison measures only the
+    // servers.
     let connector = tower::service_fn(move |_| {
         let connecting = TcpStream::connect(address.clone());
         async move {

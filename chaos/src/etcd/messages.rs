@@ -1,4 +1,4 @@
-//! From etcd's public `rpc.proto`.
+//! Message types from etcd's public `rpc.proto`.
 
 /// `etcdserverpb.PutRequest`
 #[derive(Clone, PartialEq, prost::Message)]
@@ -24,7 +24,7 @@ pub(super) struct StatusResponse {
     pub(super) header: Option<ResponseHeader>,
     #[prost(string, tag = "2")]
     pub(super) version: String,
-    /// The leader's member id; 0: none.
+    /// The leader's member ID, or 0 if there is no leader.
     #[prost(uint64, tag = "4")]
     pub(super) leader: u64,
     #[prost(uint64, tag = "6")]
@@ -34,7 +34,7 @@ pub(super) struct StatusResponse {
 /// `etcdserverpb.ResponseHeader`
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct ResponseHeader {
-    /// Who answered.
+    /// The ID of the responding member.
     #[prost(uint64, tag = "2")]
     pub(super) member_id: u64,
 }
@@ -42,7 +42,7 @@ pub(super) struct ResponseHeader {
 /// `etcdserverpb.MoveLeaderRequest`
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct MoveLeaderRequest {
-    /// The member that is to lead.
+    /// The ID of the member that should become leader.
     #[prost(uint64, tag = "1")]
     pub(super) target_id: u64,
 }

@@ -1,20 +1,20 @@
-//! Three replicas of etcd and a closed loop of puts, to compare with.
+//! A three-member etcd cluster and a closed-loop put workload, for comparison with Navarch.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`find_etcd`], [`etcd_program`] (`find`) | where the program is |
-//! | [`EtcdGroup`] (`group`, `strikes`) | its replicas, each a process: killed, paused, stopped, started again |
-//! | `anywhere` | a client of all replicas, which takes the first answer |
-//! | [`Puts`] (`puts`) | as many clients as asked, each of which puts again once it is answered |
-//! | `messages` | the few messages of its protocol that this takes |
+//! | [`find_etcd`], [`etcd_program`] (`find`) | locates the etcd binary |
+//! | [`EtcdGroup`] (`group`, `control`) | kills, pauses, stops and restarts etcd processes |
+//! | `hedging` | a client that hedges puts across all replicas |
+//! | [`Puts`] (`puts`) | concurrent clients, each with one put in flight |
+//! | `messages` | the required subset of etcd's protocol |
 
-mod anywhere;
+mod control;
 mod find;
 mod group;
+mod hedging;
 mod messages;
 mod puts;
-mod strikes;
 
 pub use find::{etcd_program, find_etcd};
 pub use group::EtcdGroup;
-pub use puts::{Puts, PutsFound};
+pub use puts::{PutResults, Puts};

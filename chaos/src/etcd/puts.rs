@@ -17,40 +17,40 @@ use crate::{error::ChaosError, host::Host};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 
-/// Size of a put, bytes: that of the writes of `navarch bench writes`.
+/// Size of a put in bytes, equal to the write size in `navarch bench writes`.
 const SIZE: usize = 256;
 
-/// Clients that share a connection, and connections at most: as `navarch bench` has it.
+/// Number of clients that share one connection, as in `navarch bench`.
 const CLIENTS_PER_CONNECTION: usize = 64;
 const MAX_CONNECTIONS: usize = 8;
 
-/// A closed loop of puts.
+/// A closed-loop etcd put workload.
 #[derive(Clone, Copy, Debug)]
 pub struct Puts {
-    /// Clients, each of which puts again once it is answered.
+    /// The number of clients, each with one put in flight.
     pub clients: usize,
-    /// For how long.
+    /// How long the workload runs.
     pub duration: Duration,
 }
 
-/// What came of a loop.
+/// The results of a put workload.
 #[derive(Clone, Debug, Default)]
-pub struct PutsFound {
-    /// How long each answered put took.
+pub struct PutResults {
+    /// The latency of each successful put.
     pub latencies: Vec<Duration>,
-    /// Why puts failed.
+    /// The error message of each failed put.
     pub failures: Vec<String>,
-    /// From the first put to the last answer.
+    /// The time from the first put to the last response.
     pub took: Duration,
 }
 
 impl Puts {
-    /// Puts distinct keys at the replica at `address`, `host:port`.
+    /// Puts distinct keys to the replica at `address`, given as `host:port`.
     ///
     /// # Errors
     ///
-    /// If it cannot be connected to.
-    pub async fn run(self, host: &Host, address: &str) -> Result<PutsFound, ChaosError> {
+    /// Fails if the connection cannot be established.
+    pub async fn run(self, host: &Host, address: &str) -> Result<PutResults, ChaosError> {
         let connections = self.clients.div_ceil(CLIENTS_PER_CONNECTION).clamp(1, MAX_CONNECTIONS);
         let mut channels = Vec::new();
         for _ in 0..connections {
@@ -58,7 +58,7 @@ impl Puts {
             let failed = |problem| ChaosError::Tool { program: "etcd".to_owned(), problem };
             channels.push(channel.map_err(failed)?);
         }
-        let found = Arc::<Mutex<PutsFound>>::default();
+        let found = Arc::<Mutex<PutResults>>::default();
         let run = format!("{:x}-{:x}", host.clock.wall_ms(), process::id());
         let started = host.clock.now();
         let end = started + self.duration;
@@ -90,7 +90,7 @@ impl Puts {
     }
 }
 
-/// One put.
+/// Sends one put request to etcd.
 pub(super) async fn put(grpc: &mut Grpc<Channel>, key: String) -> Result<(), String> {
     grpc.ready().await.map_err(|error| error.to_string())?;
     let codec = ProstCodec::<PutRequest, PutResponse>::default();
@@ -99,10 +99,10 @@ pub(super) async fn put(grpc: &mut Grpc<Channel>, key: String) -> Result<(), Str
     answer.map(drop).map_err(|status| status.to_string())
 }
 
-/// A put of [`SIZE`] bytes.
+/// Builds a put request of [`SIZE`] bytes.
 fn request(key: String) -> PutRequest {
     let mut put = PutRequest { key: key.into_bytes(), value: Vec::new() };
-    // The tag of the value and its length, which outgrows one byte.
+    // The value's tag takes one byte and its length prefix takes two.
     let missing = SIZE.saturating_sub(put.encoded_len() + 3);
     put.value = vec![b'x'; missing];
     put
@@ -112,9 +112,9 @@ fn request(key: String) -> PutRequest {
 mod tests {
     use super::*;
 
-    /// Without it the two sides of the comparison would write unequal amounts.
+    /// The comparison is fair only if etcd and Navarch receive writes of the same size.
     #[test]
-    fn a_put_is_256_bytes() {
+    fn etcd_put_request_is_256_bytes() {
         for key in ["chaos-0-0-0", "chaos-19a3b4c5d6e-1a2b-255-100000"] {
             assert_eq!(request(key.to_owned()).encoded_len(), SIZE);
         }

@@ -1,86 +1,91 @@
-//! The fake cloud's side of the story. No fault of a run restarts it: what it says is the truth.
+//! Collects evidence from the fake cloud. Faults never restart the fake cloud, so its records are
+//! the ground truth.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use navarch_fake_cloud::{
-    agents::Stretch,
+    agents::HeartbeatPeriod,
     audit_log::{AuditLogEntry, Effect},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 
-use super::{Beating, Receipt, Window};
+use super::{HeartbeatWindow, Receipt, Window};
 use crate::{host::Host, proc::http};
 
-/// Limit of one call: a long run's ledger is large.
+/// Timeout for each request. The ledger of a long run is large.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// The ledger of the fake cloud at `cloud`, `host:port`.
+/// Fetches the ledger of the fake cloud at `cloud`, given as `host:port`.
 ///
 /// # Errors
 ///
-/// If it cannot be read, in words.
+/// Returns a message if the ledger cannot be read.
 pub async fn ledger(host: &Host, cloud: &str) -> Result<Vec<AuditLogEntry>, String> {
     lines(&http::get(host, cloud, "/v1/ledger", LIMIT).await?.body)
 }
 
-/// Whether Navarch gave a machine back, and not the run itself: by `DELETE`, or at clouds that end machines in other ways in a leader's
-/// session, of which there is none with the number 0.
-pub(crate) fn is_given_back(entry: &AuditLogEntry) -> bool {
+/// Returns whether Navarch, rather than the test run, terminated an instance. Navarch either uses
+/// `DELETE` or, on other cloud APIs, sends a leader session number, which is never 0.
+pub(crate) fn is_terminated_by_navarch(entry: &AuditLogEntry) -> bool {
     let by_leader = entry.session.is_some_and(|session| session > 0);
     entry.effect == Effect::Terminated && (entry.method == "DELETE" || by_leader)
 }
 
-/// What its agents noted of the commands that they got.
+/// Fetches the fake agents' records of the commands that they received.
 ///
 /// # Errors
 ///
-/// If that cannot be read, in words.
+/// Returns a message if the records cannot be read.
 pub async fn receipts(host: &Host, cloud: &str) -> Result<Vec<Receipt>, String> {
     lines(&http::get(host, cloud, "/v1/admin/receipts", LIMIT).await?.body)
 }
 
-/// When its agents beat. A node bears its machine's id.
+/// Fetches the periods in which the fake agents sent heartbeats. Each node's ID is its cloud
+/// instance ID.
 ///
 /// # Errors
 ///
-/// If that cannot be read, in words.
-pub async fn beating(host: &Host, cloud: &str) -> Result<Vec<Beating>, String> {
-    beats(&http::get(host, cloud, "/v1/admin/beats", LIMIT).await?.body)
+/// Returns a message if the periods cannot be read.
+pub async fn heartbeats(host: &Host, cloud: &str) -> Result<Vec<HeartbeatWindow>, String> {
+    parse_heartbeats(&http::get(host, cloud, "/v1/admin/beats", LIMIT).await?.body)
 }
 
 #[derive(Deserialize)]
-struct Beats {
+struct NodeHeartbeats {
     node_id: String,
-    stretches: Vec<Stretch>,
+    stretches: Vec<HeartbeatPeriod>,
 }
 
-fn beats(text: &str) -> Result<Vec<Beating>, String> {
-    let nodes = lines::<Beats>(text)?.into_iter();
-    let beating = nodes.flat_map(|Beats { node_id, stretches }| {
-        stretches.into_iter().map(move |Stretch { from_ms, until_ms }| Beating {
+fn parse_heartbeats(text: &str) -> Result<Vec<HeartbeatWindow>, String> {
+    let nodes = lines::<NodeHeartbeats>(text)?.into_iter();
+    let heartbeats = nodes.flat_map(|NodeHeartbeats { node_id, stretches }| {
+        stretches.into_iter().map(move |HeartbeatPeriod { from_ms, until_ms }| HeartbeatWindow {
             node_id: node_id.clone(),
             machine: node_id.clone(),
             window: Window { from_ms, until_ms },
         })
     });
-    Ok(beating.collect())
+    Ok(heartbeats.collect())
 }
 
-/// The ids of the machines that it has. Its faults must be over: one of them is a list that is out of date.
+/// Returns the IDs of the fake cloud's live instances. Cloud faults must be cleared first, because
+/// one of them returns stale lists.
 ///
 /// # Errors
 ///
-/// If they cannot be listed, in words.
+/// Returns a message if the instances cannot be listed.
 pub async fn machines(host: &Host, cloud: &str) -> Result<BTreeSet<String>, String> {
     let answer = http::get(host, cloud, "/v1/instances?page_size=1000", LIMIT).await?;
     let listed: serde_json::Value =
         serde_json::from_str(&answer.body).map_err(|error| format!("{error}: {}", answer.body))?;
-    let all = listed["instances"].as_array().ok_or_else(|| format!("no list: {}", answer.body))?;
+    let all = listed["instances"]
+        .as_array()
+        .ok_or_else(|| format!("response has no instance list: {}", answer.body))?;
     let live = all.iter().filter(|one| one["state"] != "terminated");
     Ok(live.filter_map(|one| Some(one["id"].as_str()?.to_owned())).collect())
 }
 
-/// One JSON object a line.
+/// Parses text that has one JSON object per line.
 fn lines<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, String> {
     let line = |line: &str| serde_json::from_str(line).map_err(|error| format!("{error}: {line}"));
     text.lines().filter(|line| !line.is_empty()).map(line).collect()
@@ -92,9 +97,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a ledger that cannot be read could pass for an empty one.
     #[test]
-    fn every_line_is_read() {
+    fn cloud_records_parse_and_malformed_line_is_an_error() {
         let text = "{\"seq\":1,\"at\":\"2026-01-02T03:04:05Z\",\"method\":\"POST\",\"session\":1,\
                     \"idempotency_key\":\"i\",\"instance_id\":\"m\",\"effect\":\"created\",\
                     \"live_by_pool\":{\"a\":1},\"caller\":\"\"}\n\n";
@@ -105,10 +109,13 @@ mod tests {
                        \"executions\":1,\"acknowledgements\":1,\"first_at\":\"2026-01-02T03:04:05Z\"}";
         let receipts: Vec<Receipt> = lines(receipt).unwrap();
         assert_eq!((receipts[0].deliveries, receipts[0].executions), (2, 1));
-        let beating = "{\"node_id\":\"n\",\"stretches\":[{\"from\":\"1970-01-01T00:00:01Z\",\
+        let heartbeats = "{\"node_id\":\"n\",\"stretches\":[{\"from\":\"1970-01-01T00:00:01Z\",\
                        \"until\":\"1970-01-01T00:00:02.5Z\"}]}";
         let window = Window { from_ms: 1_000, until_ms: 2_500 };
         let (node_id, machine) = ("n".to_owned(), "n".to_owned());
-        assert_eq!(beats(beating).unwrap(), [Beating { node_id, machine, window }]);
+        assert_eq!(
+            parse_heartbeats(heartbeats).unwrap(),
+            [HeartbeatWindow { node_id, machine, window }]
+        );
     }
 }

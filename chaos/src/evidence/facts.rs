@@ -3,59 +3,59 @@ use std::collections::{BTreeMap, BTreeSet};
 use navarch_fake_cloud::audit_log::AuditLogEntry;
 use navarch_proto::api;
 
-use super::{Beating, CutOff, Receipt, Watch, Window};
+use super::{CutOff, HeartbeatWindow, Receipt, Watch, Window};
 use crate::{checkers::states::AppliedState, history::Event};
 
-/// What a run has in hand when it is judged. A part that is empty or absent was not looked at: what rests on it
-/// alone is then unknown, never held. Times are milliseconds since the Unix epoch, by the clock of whoever noted
-/// them.
+/// The data that a run collects for invariant checks. An invariant whose data is empty or absent
+/// gets the verdict "unknown", never "held". Times are milliseconds since the Unix epoch, by the
+/// recording process's clock.
 #[derive(Clone, Debug, Default)]
 pub struct Evidence {
-    /// What clients asked and were told, scans at the end included.
+    /// Client requests and responses, including the final scans.
     pub history: Vec<Event>,
-    /// The journal of each replica, read from that replica after all was quiet.
+    /// Each replica's event log, read after the group settled.
     pub journals: BTreeMap<String, Vec<api::FleetEvent>>,
-    /// What watches of the journal told.
+    /// The events that each event log watch received.
     pub watches: Vec<Watch>,
-    /// What each replica has applied.
+    /// The applied index and state hash of each replica.
     pub states: Vec<AppliedState>,
-    /// The cloud's ledger, whole.
+    /// The cloud's complete ledger.
     pub ledger: Option<Vec<AuditLogEntry>>,
-    /// The machines that the cloud has, by its ids, after all was quiet.
+    /// The cloud IDs of the instances that exist after the group settled.
     pub machines: Option<BTreeSet<String>>,
-    /// Those machines, by the cloud's ids, that are nobody of ours.
+    /// The cloud IDs of instances that Navarch does not manage.
     pub strangers: BTreeSet<String>,
-    /// Orders, by their idempotency keys, that the run placed at the cloud itself, behind the group's back.
+    /// The idempotency keys of launch requests that the test sent directly to the cloud.
     pub outside_orders: BTreeSet<String>,
-    /// All instance records after all was quiet.
+    /// All instance records after the group settled.
     pub instances: Option<Vec<api::InstanceInfo>>,
-    /// All pools after all was quiet.
+    /// All pools after the group settled.
     pub pools: Option<Vec<api::PoolInfo>>,
-    /// The largest `max_nodes` that each pool had.
+    /// The largest `max_nodes` that each pool had during the run.
     pub maxima: BTreeMap<String, u32>,
-    /// When nodes kept beating.
-    pub beating: Vec<Beating>,
-    /// When the group was without a leader, or had a new one, with the time that detectors need added.
+    /// The periods in which nodes sent heartbeats without interruption.
+    pub heartbeats: Vec<HeartbeatWindow>,
+    /// The periods of leader failover, extended by the failure detection time.
     pub failovers: Vec<Window>,
-    /// Instances, by our ids or the cloud's, that the run itself asked to be given back.
-    pub given_back: BTreeSet<String>,
-    /// Parts of pools that were cut off.
+    /// The Navarch or cloud IDs of instances whose termination the test requested.
+    pub terminated: BTreeSet<String>,
+    /// The partitions that disconnected part of a pool.
     pub cut_offs: Vec<CutOff>,
-    /// Commands whose issue was acknowledged, as the group tells them at the end.
+    /// The final state of every command that the API acknowledged.
     pub commands: Vec<api::CommandInfo>,
-    /// What agents noted of the commands that they got.
+    /// The agents' records of the commands that they received.
     pub receipts: Option<Vec<Receipt>>,
 }
 
 impl Evidence {
-    /// The journal that reaches furthest.
+    /// Returns the replica event log with the highest last index.
     pub fn journal(&self) -> &[api::FleetEvent] {
         let last = |events: &&Vec<api::FleetEvent>| events.last().map_or(0, |event| event.index);
         self.journals.values().max_by_key(last).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether that journal goes back to the first event of the group.
-    pub fn has_whole_journal(&self) -> bool {
+    /// Returns whether the most up-to-date event log still contains the group's first event.
+    pub fn has_complete_event_log(&self) -> bool {
         self.journal().first().is_some_and(|event| event.index == 1)
     }
 }

@@ -1,4 +1,4 @@
-//! The replicas' side of the story, asked of each of them.
+//! Collects evidence from each replica through the API.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,18 +14,18 @@ use crate::{
     wait::until,
 };
 
-/// Limit of one call.
+/// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(25);
-/// How long the replicas may take to have applied the same.
+/// Timeout for all replicas to reach the same applied index.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
-/// Looks at a group that is never quiet: states are compared where two happen to be at one index.
-const LOOKS: usize = 40;
+/// Number of state samples to take from a busy group. Samples that share an index are compared.
+const STATE_SAMPLES: usize = 40;
 
-/// The journal of each replica, as far back as it is kept. All must serve.
+/// Reads each replica's retained event log. All replicas must be serving.
 ///
 /// # Errors
 ///
-/// If a journal cannot be read.
+/// Fails if an event log cannot be read.
 pub async fn journals(
     group: &impl Members,
 ) -> Result<BTreeMap<String, Vec<api::FleetEvent>>, ChaosError> {
@@ -36,16 +36,17 @@ pub async fn journals(
     Ok(try_join_all(read).await?.into_iter().collect())
 }
 
-/// What the replicas have applied, once it is equally much. Nobody may write meanwhile.
+/// Waits until all replicas have the same applied index, and returns their states. Writes must have
+/// stopped.
 ///
 /// # Errors
 ///
-/// If they have not applied equally much within half a minute.
+/// Fails if the indices do not converge within 30 seconds.
 pub async fn equal_states(
     host: &Host,
     group: &impl Members,
 ) -> Result<Vec<AppliedState>, ChaosError> {
-    until(host, "equal applied indices", SETTLE_LIMIT, || async {
+    until(host, "convergence of applied indices", SETTLE_LIMIT, || async {
         let states = states(group).await.into_iter().collect::<Result<Vec<_>, _>>()?;
         let equal = states.windows(2).all(|pair| pair[0].index == pair[1].index);
         if equal { Ok(states) } else { Err(format!("{states:?}")) }
@@ -53,10 +54,10 @@ pub async fn equal_states(
     .await
 }
 
-/// What replicas have applied, look after look, for a group whose controllers are never quite quiet.
-pub async fn passing_states(host: &Host, group: &impl Members) -> Vec<AppliedState> {
+/// Samples replica states repeatedly, for a group whose controllers never stop writing.
+pub async fn sample_states(host: &Host, group: &impl Members) -> Vec<AppliedState> {
     let mut seen = Vec::new();
-    for _ in 0..LOOKS {
+    for _ in 0..STATE_SAMPLES {
         seen.extend(states(group).await.into_iter().flatten());
         host.clock.sleep(Duration::from_millis(50)).await;
     }
@@ -68,7 +69,7 @@ async fn states(group: &impl Members) -> Vec<Result<AppliedState, String>> {
     join_all((0..group.count()).map(state)).await
 }
 
-/// The hash of what `client`'s replica has applied, and the index up to which.
+/// Returns the applied index and state hash of the replica that `client` is connected to.
 async fn state(replica: &str, client: &Client) -> Result<AppliedState, String> {
     let options = CallOptions { stale: true, ..CallOptions::within(LIMIT) };
     let request = api::GetFleetStatusRequest { include_state_hash: true };
@@ -78,22 +79,22 @@ async fn state(replica: &str, client: &Client) -> Result<AppliedState, String> {
     Ok(AppliedState { replica: replica.to_owned(), index, hash })
 }
 
-/// All instance records.
+/// Lists all instance records.
 ///
 /// # Errors
 ///
-/// If they cannot be listed.
+/// Fails if the API call fails.
 pub async fn instances(client: &Client) -> Result<Vec<api::InstanceInfo>, ChaosError> {
     let request = api::ListInstancesRequest::default();
     let answer = client.call::<ListInstances>(request, &CallOptions::within(LIMIT)).await;
     Ok(answer.map_err(ChaosError::call("list the instances"))?.message.instances)
 }
 
-/// All pools.
+/// Lists all pools.
 ///
 /// # Errors
 ///
-/// If they cannot be listed.
+/// Fails if the API call fails.
 pub async fn pools(client: &Client) -> Result<Vec<api::PoolInfo>, ChaosError> {
     let request = api::ListPoolsRequest {};
     let answer = client.call::<ListPools>(request, &CallOptions::within(LIMIT)).await;

@@ -1,12 +1,12 @@
-//! What a run has in hand when it is judged.
+//! The data that a run collects for invariant checks.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `facts` | [`Evidence`]: all of it, as plain data; each layer fills in what it has |
-//! | `parts` | [`Watch`], [`Window`], [`Beating`], [`CutOff`], [`Receipt`]: the parts that have no type elsewhere |
-//! | [`group`] | gathered from a group of processes over its API |
-//! | [`cloud`] | gathered from the fake cloud: its ledger, its machines, the receipts of its agents |
-//! | `samples` | bits of evidence for tests |
+//! | `facts` | [`Evidence`]: plain data, which each test layer fills in as far as it can |
+//! | `parts` | [`Watch`], [`Window`], [`HeartbeatWindow`], [`CutOff`], [`Receipt`]: supporting types |
+//! | [`group`] | collects evidence from replicas through the API |
+//! | [`cloud`] | collects the fake cloud's ledger, instances and agent receipts |
+//! | `samples` | test fixtures |
 
 pub mod cloud;
 mod facts;
@@ -16,4 +16,4 @@ mod parts;
 pub(crate) mod samples;
 
 pub use facts::Evidence;
-pub use parts::{Beating, CutOff, Receipt, Watch, Window};
+pub use parts::{CutOff, HeartbeatWindow, Receipt, Watch, Window};

@@ -1,67 +1,67 @@
 use serde::{Deserialize, Serialize};
 
-/// What one watch of the journal told, through all its resumptions.
+/// The events that one event log watch received, across all reconnects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Watch {
-    /// Who watched.
+    /// The name of the watcher.
     pub watcher: String,
-    /// It asked for what comes after this index.
+    /// The index after which the watch started.
     pub since: u64,
-    /// How often it broke and went on.
+    /// The number of times that the watch reconnected.
     pub resumed: u64,
-    /// The indices that it was told, in that order.
+    /// The event indices, in the order received.
     pub indices: Vec<u64>,
 }
 
-/// A stretch of time, milliseconds since the Unix epoch.
+/// An inclusive time range, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window {
-    /// Its first millisecond.
+    /// The start of the range.
     pub from_ms: u64,
-    /// Its last one.
+    /// The inclusive end of the range.
     pub until_ms: u64,
 }
 
 impl Window {
-    /// Whether `at_ms` lies in it.
+    /// Returns whether the range contains `at_ms`.
     pub fn holds(&self, at_ms: u64) -> bool {
         (self.from_ms..=self.until_ms).contains(&at_ms)
     }
 }
 
-/// A node beat all the time, as its agent knows: every interval, and each beat was sent.
+/// A period in which a node's agent sent every scheduled heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Beating {
-    /// The node.
+pub struct HeartbeatWindow {
+    /// The node ID.
     pub node_id: String,
-    /// The cloud's id of its machine; empty for a standalone node.
+    /// The cloud ID of the node's instance, or empty for a standalone node.
     pub machine: String,
-    /// From when to when.
+    /// The start and end of the period.
     pub window: Window,
 }
 
-/// Agents of a pool were cut off.
+/// A network partition that disconnected some of a pool's agents.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CutOff {
-    /// The pool.
+    /// The pool name.
     pub pool: String,
-    /// Which part of it, percent.
+    /// The percentage of the pool that was disconnected.
     pub percent: u32,
-    /// From the cut until the last consequence of it may be seen.
+    /// The time from the start of the partition until its last possible effect.
     pub window: Window,
-    /// Machines that may be ordered in place of others meanwhile.
+    /// The maximum number of replacement instances that may be launched in the window.
     pub most_replaced: u32,
 }
 
-/// What an agent noted of a command.
+/// An agent's record of one command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The node.
+    /// The node ID.
     pub node_id: String,
-    /// The command.
+    /// The command ID.
     pub command_id: String,
-    /// How often it was delivered.
+    /// The number of times that the command was delivered.
     pub deliveries: u32,
-    /// How often it was executed.
+    /// The number of times that the command was executed.
     pub executions: u32,
 }

@@ -1,4 +1,4 @@
-//! Bits of evidence for tests.
+//! Evidence fixtures for tests.
 
 use navarch_fake_cloud::audit_log::{AuditLogEntry, Effect};
 use navarch_proto::{api, timestamp::from_unix_ms};
@@ -6,13 +6,13 @@ use navarch_proto::{api, timestamp::from_unix_ms};
 use super::Evidence;
 use crate::history::{Operation, Recorder, Value};
 
-/// A machine was bought for `order`, by `session`; it has the id `m-<order>`.
-pub(crate) fn bought(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
+/// Returns a ledger entry in which `session` launches the instance `m-<order>`.
+pub(crate) fn launched(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
     entry(at_ms, session, order, ("POST", Effect::Created))
 }
 
-/// The machine of `order` was given back, by `session`.
-pub(crate) fn given_back(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
+/// Returns a ledger entry in which `session` terminates the instance `m-<order>`.
+pub(crate) fn terminated(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
     entry(at_ms, session, order, ("DELETE", Effect::Terminated))
 }
 
@@ -30,7 +30,7 @@ fn entry(at_ms: u64, session: u64, order: &str, (method, effect): (&str, Effect)
     }
 }
 
-/// An entry of the journal, at index and millisecond `at`.
+/// Returns an event that uses `at` as both its index and its timestamp in milliseconds.
 pub(crate) fn event(at: u64, subject: &str, kind: &str, reason: &str) -> api::FleetEvent {
     api::FleetEvent {
         index: at,
@@ -42,25 +42,26 @@ pub(crate) fn event(at: u64, subject: &str, kind: &str, reason: &str) -> api::Fl
     }
 }
 
-/// The same with a field that it changes.
+/// Adds a field change to `event`.
 pub(crate) fn changing(mut event: api::FleetEvent, field: &str, after: &str) -> api::FleetEvent {
     let (field, after) = (field.to_owned(), after.to_owned());
     event.changes.push(api::FieldChange { field, before: String::new(), after });
     event
 }
 
-/// The opening of `session`.
+/// Returns the `session-opened` event for `session`.
 pub(crate) fn opening(at: u64, session: u64) -> api::FleetEvent {
     changing(event(at, "fleet", "session-opened", ""), "session", &session.to_string())
 }
 
-/// Evidence of one replica's journal, and of a ledger.
-pub(crate) fn told(journal: Vec<api::FleetEvent>, ledger: Vec<AuditLogEntry>) -> Evidence {
+/// Builds evidence from one replica's event log and a cloud ledger.
+pub(crate) fn evidence_from(journal: Vec<api::FleetEvent>, ledger: Vec<AuditLogEntry>) -> Evidence {
     let journals = [("r1".to_owned(), journal)].into();
     Evidence { journals, ledger: Some(ledger), ..Evidence::default() }
 }
 
-/// A client added `a` to a set, and at the end the set has `elements`, each so often.
+/// Builds a history in which a client adds `a` to a set and the final scan returns `elements` with
+/// their counts.
 pub(crate) fn added_a_and_found(elements: &[(&str, u64)]) -> Evidence {
     let recorder = Recorder::default();
     let add = Operation::Add { set: "nodes".to_owned(), element: "a".to_owned() };

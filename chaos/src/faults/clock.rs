@@ -1,12 +1,13 @@
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage, kill::Whom};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster, kill::KillTarget};
 use crate::{
     error::ChaosError,
-    shim::{Counter, Lever},
+    shim::{Counter, FaultSwitch},
 };
 
-/// The wall clock of one replica jumps, and jumps back when healed; with a period it does so all the time.
+/// Shifts the leader's wall clock until the fault is healed, optionally toggling the shift
+/// periodically.
 pub(super) struct ClockJump {
     name: &'static str,
     offset_ms: i64,
@@ -15,7 +16,8 @@ pub(super) struct ClockJump {
 }
 
 impl ClockJump {
-    /// By `offset_ms`; `strobe_ms` 0: it stays there.
+    /// Creates a jump of `offset_ms` that toggles every `strobe_ms`, or stays fixed if `strobe_ms`
+    /// is 0.
     pub(super) fn new(name: &'static str, offset_ms: i64, strobe_ms: i64) -> Self {
         Self { name, offset_ms, strobe_ms, struck: None }
     }
@@ -27,26 +29,27 @@ impl Fault for ClockJump {
         self.name.to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
-        // The leader's clock is the one that stamps what enters the log.
-        let Some(&victim) = Whom::Leader.of(stage).await?.first() else {
-            return Ok(Begun::Skipped("no leader runs".to_owned()));
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        // The leader is the target because its clock timestamps the log entries.
+        let Some(&victim) = KillTarget::Leader.of(stage).await?.first() else {
+            return Ok(InjectOutcome::Skipped("no leader is running".to_owned()));
         };
         if let Err(why) = stage.board(victim) {
-            return Ok(Begun::Skipped(why));
+            return Ok(InjectOutcome::Skipped(why));
         }
         self.struck = Some((victim, stage.count(victim, Counter::Shifted)?));
-        let levers = [(Lever::StrobeMs, self.strobe_ms), (Lever::ClockOffsetMs, self.offset_ms)];
+        let levers =
+            [(FaultSwitch::StrobeMs, self.strobe_ms), (FaultSwitch::ClockOffsetMs, self.offset_ms)];
         stage.pull(victim, &levers)?;
-        Ok(Begun::Struck(stage.names(&[victim])))
+        Ok(InjectOutcome::Injected(stage.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((victim, before)) = self.struck.take() else {
-            return Ok(Seen::No("a clock that was shifted".to_owned()));
+            return Ok(EffectCheck::No("a shifted clock".to_owned()));
         };
         let read = stage.count(victim, Counter::Shifted)? > before;
-        stage.pull(victim, &[(Lever::ClockOffsetMs, 0), (Lever::StrobeMs, 0)])?;
-        Ok(Seen::when(read, "readings of the shifted clock"))
+        stage.pull(victim, &[(FaultSwitch::ClockOffsetMs, 0), (FaultSwitch::StrobeMs, 0)])?;
+        Ok(EffectCheck::when(read, "readings of the shifted clock"))
     }
 }

@@ -6,32 +6,32 @@ use navarch_fake_cloud::{
     faults::{Fault as CloudFault, FaultKind, FaultPlan},
 };
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::{error::ChaosError, proc::http, report::millis_of};
 
-/// Limit of one call.
+/// Timeout for each request to the fake cloud.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// The fake cloud answers every request that the kind can hit with it.
-pub(super) struct BadCloud {
+/// Makes the fake cloud apply one kind of fault to every eligible request.
+pub(super) struct CloudApiFault {
     kind: FaultKind,
     delay: Duration,
     since: Option<u64>,
 }
 
-impl BadCloud {
-    /// What `delay` is depends on the kind, as [`FaultKind`] says.
+impl CloudApiFault {
+    /// Creates the fault. The meaning of `delay` depends on the [`FaultKind`].
     pub(super) fn new(kind: FaultKind, delay: Duration) -> Self {
         Self { kind, delay, since: None }
     }
 
-    /// The methods of requests that the kind can hit.
+    /// Returns the HTTP methods that this kind of fault affects.
     fn methods(&self) -> &'static [&'static str] {
         match self.kind {
             FaultKind::SuccessThenTimeout => &["POST", "DELETE"],
             FaultKind::DelayedCommit | FaultKind::NoCapacity => &["POST"],
             FaultKind::StaleList => &["GET"],
-            // A listing is a GET as well, so only what is about one machine tells.
+            // List requests also use GET, so only a DELETE is known to target a single instance.
             FaultKind::Spurious404 => &["DELETE"],
             FaultKind::RateLimited
             | FaultKind::ErrorBefore
@@ -40,59 +40,59 @@ impl BadCloud {
         }
     }
 
-    async fn set(&self, stage: &Stage, faults: Vec<CloudFault>) -> Result<(), ChaosError> {
+    async fn set(&self, stage: &TestCluster, faults: Vec<CloudFault>) -> Result<(), ChaosError> {
         let plan = FaultPlan { seed: 0, faults };
-        let text = serde_json::to_string(&plan).map_err(|error| trouble(error.to_string()))?;
+        let text = serde_json::to_string(&plan).map_err(|error| cloud_error(error.to_string()))?;
         let cloud = stage.group.cloud_address();
         let answer = http::put(&stage.host, &cloud, ("/v1/faults", &text), LIMIT).await;
-        let answer = answer.map_err(trouble)?;
-        if answer.status == 200 { Ok(()) } else { Err(trouble(answer.body)) }
+        let answer = answer.map_err(cloud_error)?;
+        if answer.status == 200 { Ok(()) } else { Err(cloud_error(answer.body)) }
     }
 }
 
 #[async_trait(?Send)]
-impl Fault for BadCloud {
+impl Fault for CloudApiFault {
     fn name(&self) -> String {
         let word = serde_json::to_value(self.kind).ok();
         let word = word.as_ref().and_then(serde_json::Value::as_str).unwrap_or_default();
         format!("cloud-{}", word.replace('_', "-"))
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         if !stage.has_cloud {
-            return Ok(Begun::Skipped("there is no cloud in this scenario".to_owned()));
+            return Ok(InjectOutcome::Skipped("this scenario has no cloud".to_owned()));
         }
         self.since = Some(ledger(stage).await?.last().map_or(0, |entry| entry.seq));
         let delay_ms = millis_of(self.delay);
         let fault = CloudFault { kind: self.kind, rate: 1.0, delay_ms };
         self.set(stage, vec![fault]).await?;
-        Ok(Begun::Struck(vec!["cloud".to_owned()]))
+        Ok(InjectOutcome::Injected(vec!["cloud".to_owned()]))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         self.set(stage, Vec::new()).await?;
         let Some(since) = self.since.take() else {
-            return Ok(Seen::No("a plan in force".to_owned()));
+            return Ok(EffectCheck::No("an active fault plan".to_owned()));
         };
         let entries = ledger(stage).await?;
         let hit = entries
             .iter()
             .any(|entry| entry.seq > since && self.methods().contains(&&*entry.method));
-        let sought = format!("a request that it can hit: {}", self.methods().join(", "));
-        Ok(Seen::when(hit, &sought))
+        let sought = format!("an affected request ({})", self.methods().join(", "));
+        Ok(EffectCheck::when(hit, &sought))
     }
 }
 
-/// The fake cloud's ledger: its own word on what was asked and done.
-pub(super) async fn ledger(stage: &Stage) -> Result<Vec<AuditLogEntry>, ChaosError> {
+/// Fetches the fake cloud's ledger of requests and their effects.
+pub(super) async fn ledger(stage: &TestCluster) -> Result<Vec<AuditLogEntry>, ChaosError> {
     let cloud = stage.group.cloud_address();
-    let answer = http::get(&stage.host, &cloud, "/v1/ledger", LIMIT).await.map_err(trouble)?;
+    let answer = http::get(&stage.host, &cloud, "/v1/ledger", LIMIT).await.map_err(cloud_error)?;
     let lines = answer.body.lines().filter(|line| !line.is_empty());
     let entry =
-        |line| serde_json::from_str(line).map_err(|error| trouble(format!("{error}: {line}")));
+        |line| serde_json::from_str(line).map_err(|error| cloud_error(format!("{error}: {line}")));
     lines.map(entry).collect()
 }
 
-pub(super) fn trouble(problem: String) -> ChaosError {
+pub(super) fn cloud_error(problem: String) -> ChaosError {
     ChaosError::Tool { program: "the fake cloud".to_owned(), problem }
 }

@@ -2,11 +2,11 @@ use std::{collections::BTreeSet, fs, io, path::Path};
 
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
-/// Leaders die between intent, cloud call, result and answer: at the next place that one passes, of those that any has
-/// passed before.
+/// Crashes the leader at the next crash point that it reaches, out of those reached earlier in the
+/// run. Crash points lie between the intent, cloud call, result and response steps.
 #[derive(Default)]
 pub(super) struct CrashPoint {
     armed: BTreeSet<String>,
@@ -18,13 +18,15 @@ impl Fault for CrashPoint {
         "crash-point".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let Some(folder) = &stage.crash_points else {
-            return Ok(Begun::Skipped("replicas were told of no crash points".to_owned()));
+            return Ok(InjectOutcome::Skipped(
+                "the replicas were started without crash points".to_owned(),
+            ));
         };
         if !stage.has_cloud {
-            let why = "without a cloud leaders pass no place to die at";
-            return Ok(Begun::Skipped(why.to_owned()));
+            let why = "leaders reach no crash points without a cloud";
+            return Ok(InjectOutcome::Skipped(why.to_owned()));
         }
         let seen = seen(folder).map_err(ChaosError::system("list the crash points"))?;
         for point in seen {
@@ -32,12 +34,12 @@ impl Fault for CrashPoint {
                 .map_err(ChaosError::system("arm a crash point"))?;
             self.armed.insert(point);
         }
-        Ok(Begun::Struck(self.armed.iter().cloned().collect()))
+        Ok(InjectOutcome::Injected(self.armed.iter().cloned().collect()))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(folder) = stage.crash_points.clone() else {
-            return Ok(Seen::No("crash points".to_owned()));
+            return Ok(EffectCheck::No("crash points".to_owned()));
         };
         let mut passed = 0;
         for point in std::mem::take(&mut self.armed) {
@@ -49,7 +51,7 @@ impl Fault for CrashPoint {
         }
         let all: Vec<_> = stage.indices().collect();
         stage.revive(&all)?;
-        Ok(Seen::when(passed > 0, "a leader that passed an armed point"))
+        Ok(EffectCheck::when(passed > 0, "a leader reaching an armed crash point"))
     }
 }
 

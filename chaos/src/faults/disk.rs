@@ -1,45 +1,48 @@
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage, kill::Whom};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster, kill::KillTarget};
 use crate::{
     error::ChaosError,
-    shim::{Counter, Lever},
+    shim::{Counter, FaultSwitch},
 };
 
-/// `EIO`: a disk has lost something.
+/// The errno for an I/O error.
 const EIO: i64 = 5;
-/// `ENOSPC`: a disk is full.
+/// The errno for a full disk.
 const ENOSPC: i64 = 28;
 
-/// What a disk does.
+/// A kind of disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disk {
-    /// Syncs fail. What was written before may be gone, and no later sync can tell: the replica must end.
+    /// Syncs fail. The replica must exit, because earlier writes may be lost even if a later sync
+    /// succeeds.
     SyncError,
-    /// Nothing can be written any more.
+    /// All writes fail with `ENOSPC`.
     Full,
-    /// Syncs and writes take longer.
+    /// Syncs and writes are delayed.
     Slow,
 }
 
-/// The disk of one replica misbehaves.
-pub(super) struct BadDisk {
+/// Injects a disk fault into one replica.
+pub(super) struct DiskFault {
     disk: Disk,
-    whom: Whom,
+    target: KillTarget,
     struck: Option<(usize, u64)>,
 }
 
-impl BadDisk {
-    /// Of the one that leads, or of one that follows.
-    pub(super) fn new(disk: Disk, whom: Whom) -> Self {
-        Self { disk, whom, struck: None }
+impl DiskFault {
+    /// Creates a disk fault that targets the leader or a follower.
+    pub(super) fn new(disk: Disk, target: KillTarget) -> Self {
+        Self { disk, target, struck: None }
     }
 
-    fn levers(&self) -> &'static [(Lever, i64)] {
+    fn levers(&self) -> &'static [(FaultSwitch, i64)] {
         match self.disk {
-            Disk::SyncError => &[(Lever::SyncError, EIO)],
-            Disk::Full => &[(Lever::WriteError, ENOSPC)],
-            Disk::Slow => &[(Lever::SyncDelayUs, 150_000), (Lever::WriteDelayUs, 2_000)],
+            Disk::SyncError => &[(FaultSwitch::SyncError, EIO)],
+            Disk::Full => &[(FaultSwitch::WriteError, ENOSPC)],
+            Disk::Slow => {
+                &[(FaultSwitch::SyncDelayUs, 150_000), (FaultSwitch::WriteDelayUs, 2_000)]
+            }
         }
     }
 
@@ -53,42 +56,42 @@ impl BadDisk {
 }
 
 #[async_trait(?Send)]
-impl Fault for BadDisk {
+impl Fault for DiskFault {
     fn name(&self) -> String {
         let disk = match self.disk {
             Disk::SyncError => "fsync-error",
             Disk::Full => "full-disk",
             Disk::Slow => "slow-disk",
         };
-        format!("{disk}-{}", self.whom.word())
+        format!("{disk}-{}", self.target.word())
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
-        let Some(&victim) = self.whom.of(stage).await?.first() else {
-            return Ok(Begun::Skipped("nobody to strike runs".to_owned()));
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let Some(&victim) = self.target.of(stage).await?.first() else {
+            return Ok(InjectOutcome::Skipped("no target replica is running".to_owned()));
         };
         if let Err(why) = stage.board(victim) {
-            return Ok(Begun::Skipped(why));
+            return Ok(InjectOutcome::Skipped(why));
         }
         self.struck = Some((victim, stage.count(victim, self.counter())?));
         stage.pull(victim, self.levers())?;
-        Ok(Begun::Struck(stage.names(&[victim])))
+        Ok(InjectOutcome::Injected(stage.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((victim, before)) = self.struck.take() else {
-            return Ok(Seen::No("a disk that was struck".to_owned()));
+            return Ok(EffectCheck::No("an injected disk fault".to_owned()));
         };
-        stage.group.notice_end(victim);
+        stage.group.check_exited(victim);
         let ended = stage.group.process_id(victim).is_none();
         let met = stage.count(victim, self.counter())? > before;
         let off: Vec<_> = self.levers().iter().map(|&(lever, _)| (lever, 0)).collect();
         stage.pull(victim, &off)?;
         if self.disk == Disk::SyncError && met && !ended {
             let name = stage.group.name(victim).to_owned();
-            stage.violations.push(format!("{name} runs on after a sync of its log failed"));
+            stage.violations.push(format!("{name} kept running after a log sync failed"));
         }
         stage.revive(&[victim])?;
-        Ok(Seen::when(met, "calls that met the disk while it misbehaved"))
+        Ok(EffectCheck::when(met, "disk calls affected by the fault"))
     }
 }

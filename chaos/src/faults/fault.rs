@@ -1,49 +1,49 @@
 use async_trait::async_trait;
 
-use super::Stage;
+use super::TestCluster;
 use crate::error::ChaosError;
 
-/// Something that goes wrong, and is put right again.
+/// A fault that can be injected into a test cluster and later healed.
 #[async_trait(?Send)]
 pub trait Fault {
-    /// Its name in the catalogue.
+    /// Returns the fault's name in the catalog.
     fn name(&self) -> String;
 
-    /// Has it go wrong.
+    /// Injects the fault, or reports why it was skipped.
     ///
     /// # Errors
     ///
-    /// If it cannot be tried, for a reason that is none to skip it.
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError>;
+    /// Fails if injection fails for a reason that does not justify skipping the fault.
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError>;
 
-    /// Puts right what was made wrong, as far as it has to be, and says whether it had an effect.
+    /// Heals the fault and reports whether its effect was observed.
     ///
     /// # Errors
     ///
-    /// If it cannot be put right.
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError>;
+    /// Fails if the fault cannot be healed.
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError>;
 }
 
-/// How a fault began.
+/// The outcome of injecting a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Begun {
-    /// These were struck.
-    Struck(Vec<String>),
-    /// It cannot be tried here, for this reason.
+pub enum InjectOutcome {
+    /// The fault was injected into the named targets.
+    Injected(Vec<String>),
+    /// The fault was skipped for the given reason.
     Skipped(String),
 }
 
-/// Whether a fault had an effect.
+/// Whether a fault had an observable effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Seen {
-    /// It had: it was seen.
+pub enum EffectCheck {
+    /// The fault's effect was observed.
     Yes,
-    /// Nobody saw one, and this is what was looked for.
+    /// No effect was observed. The string describes the expected effect.
     No(String),
 }
 
-impl Seen {
-    /// `Yes` if `seen`; if not, what was looked for.
+impl EffectCheck {
+    /// Returns `Yes` if `seen` is true, and otherwise `No` with the expected effect.
     pub(super) fn when(seen: bool, sought: &str) -> Self {
         if seen { Self::Yes } else { Self::No(sought.to_owned()) }
     }

@@ -2,14 +2,14 @@ use std::{fs::OpenOptions, io, os::unix::fs::FileExt as _, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage, membership::rejoin};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster, membership::rejoin};
 use crate::error::ChaosError;
 
-/// How long a replica with a bad disk may take to serve or to refuse.
+/// Timeout for a replica with a corrupt log to either start serving or exit.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// One bit of a follower's log flips while it is down. It must refuse to start, or serve what was written: never
-/// anything else. One that refuses is wiped and taken in as a new one.
+/// Flips one bit in a stopped follower's log. The replica must either refuse to start or serve
+/// correct data. A replica that refuses is wiped and rejoins as a new member.
 #[derive(Default)]
 pub(super) struct FlippedBit {
     victim: Option<usize>,
@@ -22,42 +22,44 @@ impl Fault for FlippedBit {
         "flipped-bit".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let (_, others) = stage.leader_and_others().await?;
         let Some(&victim) = stage.running(&others).first() else {
-            return Ok(Begun::Skipped("no follower runs".to_owned()));
+            return Ok(InjectOutcome::Skipped("no follower is running".to_owned()));
         };
         stage.group.kill(victim).await?;
         self.victim = Some(victim);
         let flipped = flip(stage, victim);
-        let what = format!("flip a bit of {}", stage.group.name(victim));
+        let what = format!("flip a bit in the log of {}", stage.group.name(victim));
         flipped.map_err(ChaosError::system(what))?;
         self.flipped = true;
-        Ok(Begun::Struck(stage.names(&[victim])))
+        Ok(InjectOutcome::Injected(stage.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(victim) = self.victim.take() else {
-            return Ok(Seen::No("a follower to strike".to_owned()));
+            return Ok(EffectCheck::No("a target follower".to_owned()));
         };
         stage.revive(&[victim])?;
         if stage.group.wait_ready(victim, LIMIT).await.is_err() {
-            stage.group.notice_end(victim);
+            stage.group.check_exited(victim);
             if stage.group.process_id(victim).is_some() {
                 stage.group.kill(victim).await?;
                 let name = stage.group.name(victim).to_owned();
-                let what = format!("{name} neither serves nor ends with a flipped bit in its log");
+                let what = format!(
+                    "{name} neither became ready nor exited after a bit in its log was flipped"
+                );
                 stage.violations.push(what);
             }
             stage.group.wipe(victim)?;
             rejoin(stage, victim).await?;
         }
-        Ok(Seen::when(self.flipped, "the bit on the disk"))
+        Ok(EffectCheck::when(self.flipped, "the flipped bit on disk"))
     }
 }
 
-/// Flips a bit among what is in use of the log, and reads it back.
-fn flip(stage: &Stage, victim: usize) -> io::Result<()> {
+/// Flips a bit in a nonzero byte of the replica's log, and reads it back to verify.
+fn flip(stage: &TestCluster, victim: usize) -> io::Result<()> {
     const TRIES: usize = 10_000;
     let path = stage.group.data_dir(victim).join("log").join("db");
     let file = OpenOptions::new().read(true).write(true).open(path)?;
@@ -66,7 +68,7 @@ fn flip(stage: &Stage, victim: usize) -> io::Result<()> {
         let at = u64::try_from(stage.chance.below(length)).unwrap_or(0);
         let mut byte = [0];
         file.read_exact_at(&mut byte, at)?;
-        // Much of the file may be room that nothing was written to.
+        // Much of the file may be preallocated space, which is all zeros.
         if byte[0] == 0 {
             continue;
         }
@@ -77,5 +79,5 @@ fn flip(stage: &Stage, victim: usize) -> io::Result<()> {
             return file.sync_all();
         }
     }
-    Err(io::Error::other("no byte of the log is in use"))
+    Err(io::Error::other("found no nonzero byte in the log"))
 }

@@ -1,23 +1,23 @@
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
-/// Whom a fault strikes.
+/// The replicas that a fault targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Whom {
-    /// The one that leads.
+pub enum KillTarget {
+    /// The current leader.
     Leader,
-    /// One that follows.
+    /// One random follower.
     Follower,
-    /// The leader and as many others as make a majority.
+    /// The leader and enough followers to form a majority.
     Majority,
-    /// All of them.
+    /// All replicas.
     All,
 }
 
-impl Whom {
-    /// As part of a fault's name.
+impl KillTarget {
+    /// Returns the suffix that names this target in a fault's name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Leader => "leader",
@@ -27,8 +27,8 @@ impl Whom {
         }
     }
 
-    /// Those that run and are to be struck.
-    pub(super) async fn of(self, stage: &Stage) -> Result<Vec<usize>, ChaosError> {
+    /// Returns the indices of the running replicas that match this target.
+    pub(super) async fn of(self, stage: &TestCluster) -> Result<Vec<usize>, ChaosError> {
         if self == Self::All {
             return Ok(stage.running(&stage.indices().collect::<Vec<_>>()));
         }
@@ -45,36 +45,35 @@ impl Whom {
     }
 }
 
-/// Replicas are killed with -9, and started again.
+/// Kills replicas with SIGKILL, and restarts them when healed.
 pub(super) struct Kill {
-    whom: Whom,
+    target: KillTarget,
     victims: Vec<usize>,
 }
 
 impl Kill {
-    /// Of those whom it strikes.
-    pub(super) fn new(whom: Whom) -> Self {
-        Self { whom, victims: Vec::new() }
+    pub(super) fn new(target: KillTarget) -> Self {
+        Self { target, victims: Vec::new() }
     }
 }
 
 #[async_trait(?Send)]
 impl Fault for Kill {
     fn name(&self) -> String {
-        format!("kill-{}", self.whom.word())
+        format!("kill-{}", self.target.word())
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
-        self.victims = self.whom.of(stage).await?;
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        self.victims = self.target.of(stage).await?;
         for &victim in &self.victims {
-            // Its end is waited for, and thereby seen.
+            // `kill` waits for the process to exit, which confirms the fault's effect.
             stage.group.kill(victim).await?;
         }
-        Ok(Begun::Struck(stage.names(&self.victims)))
+        Ok(InjectOutcome::Injected(stage.names(&self.victims)))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         stage.revive(&self.victims)?;
-        Ok(Seen::when(!self.victims.is_empty(), "a replica that ran and was killed"))
+        Ok(EffectCheck::when(!self.victims.is_empty(), "a running replica to kill"))
     }
 }

@@ -2,13 +2,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
-/// How long a change of members may take.
+/// Timeout for a membership change.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A follower loses its disk, and is taken in as a new one.
+/// Wipes a follower's data directory. The follower rejoins as a new member when the fault is
+/// healed.
 #[derive(Default)]
 pub(super) struct WipedReplica {
     victim: Option<usize>,
@@ -20,34 +21,34 @@ impl Fault for WipedReplica {
         "wiped-replica".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let (_, others) = stage.leader_and_others().await?;
         let Some(&victim) = stage.running(&others).first() else {
-            return Ok(Begun::Skipped("no follower runs".to_owned()));
+            return Ok(InjectOutcome::Skipped("no follower is running".to_owned()));
         };
         stage.group.kill(victim).await?;
         stage.group.wipe(victim)?;
         self.victim = Some(victim);
-        Ok(Begun::Struck(stage.names(&[victim])))
+        Ok(InjectOutcome::Injected(stage.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(victim) = self.victim.take() else {
-            return Ok(Seen::No("a replica that was wiped".to_owned()));
+            return Ok(EffectCheck::No("a wiped replica".to_owned()));
         };
         rejoin(stage, victim).await?;
-        Ok(Seen::Yes)
+        Ok(EffectCheck::Yes)
     }
 }
 
-/// Has the group forget `victim`, which has lost its data, and take it in again under a new id.
-pub(super) async fn rejoin(stage: &mut Stage, victim: usize) -> Result<(), ChaosError> {
-    stage.group.let_go(victim, LIMIT).await?;
+/// Removes the wiped replica `victim` from the group and adds it again with a new ID.
+pub(super) async fn rejoin(stage: &mut TestCluster, victim: usize) -> Result<(), ChaosError> {
+    stage.group.remove_member(victim, LIMIT).await?;
     stage.revive(&[victim])?;
-    stage.group.take_in(victim, LIMIT).await
+    stage.group.add_voter(victim, LIMIT).await
 }
 
-/// A further replica joins, and leaves when the fault is healed.
+/// Adds a replica to the group, and removes it when the fault is healed.
 #[derive(Default)]
 pub(super) struct MembershipChange {
     joined: Option<usize>,
@@ -59,22 +60,24 @@ impl Fault for MembershipChange {
         "membership-change".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         if self.joined.is_some() {
-            return Ok(Begun::Skipped("one that joined has not left yet".to_owned()));
+            return Ok(InjectOutcome::Skipped(
+                "the previously added replica has not been removed yet".to_owned(),
+            ));
         }
         let index = stage.group.start_another()?;
         self.joined = Some(index);
-        stage.group.take_in(index, LIMIT).await?;
-        Ok(Begun::Struck(stage.names(&[index])))
+        stage.group.add_voter(index, LIMIT).await?;
+        Ok(InjectOutcome::Injected(stage.names(&[index])))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(index) = self.joined.take() else {
-            return Ok(Seen::No("a replica that joined".to_owned()));
+            return Ok(EffectCheck::No("an added replica".to_owned()));
         };
-        stage.group.let_go(index, LIMIT).await?;
+        stage.group.remove_member(index, LIMIT).await?;
         stage.group.retire_last();
-        Ok(Seen::Yes)
+        Ok(EffectCheck::Yes)
     }
 }

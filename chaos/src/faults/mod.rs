@@ -1,22 +1,22 @@
-//! What can go wrong, one file each, and all of it by name.
+//! Injectable faults, one per file, and a catalog of them by name.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`Fault`], [`Begun`], [`Seen`] (`fault`) | something that goes wrong and is put right again |
-//! | [`Stage`] (`stage`) | what it strikes |
-//! | [`catalogue`] | every fault by name |
-//! | `kill`, `pause`, `restart`, `upgrade`, `membership`, `crash_point` | processes |
-//! | `partition` | the network |
-//! | `disk`, `power`, `flipped_bit` | disks |
-//! | `clock` | time |
-//! | `cloud`, `changed_order` | the fake cloud |
-//! | `snapshots` | what cannot be tried, and why |
+//! | [`Fault`], [`InjectOutcome`], [`EffectCheck`] (`fault`) | a fault that can be injected and healed |
+//! | [`TestCluster`] (`test_cluster`) | the cluster that faults act on |
+//! | [`catalog`] | all faults by name |
+//! | `kill`, `pause`, `restart`, `upgrade`, `membership`, `crash_point` | process faults |
+//! | `partition` | network faults |
+//! | `disk`, `power`, `flipped_bit` | disk faults |
+//! | `clock` | clock faults |
+//! | `cloud`, `changed_launch_request` | fake cloud faults |
+//! | `snapshots` | frequent snapshots |
 //!
-//! A fault counts as injected once its effect was seen: a process ended, another led, bytes met a rule, the shim
-//! counted calls. Else nobody knows whether it took place.
+//! A fault counts as injected only after its effect was observed: for example, a process exited, a
+//! new leader was elected, traffic matched a rule, or the shim counted affected calls.
 
-pub mod catalogue;
-mod changed_order;
+pub mod catalog;
+mod changed_launch_request;
 mod clock;
 mod cloud;
 mod crash_point;
@@ -30,30 +30,31 @@ mod pause;
 mod power;
 mod restart;
 mod snapshots;
-mod stage;
+mod test_cluster;
 mod upgrade;
 
 use std::time::Duration;
 
-pub use fault::{Begun, Fault, Seen};
-pub use kill::Whom;
-pub use power::{PowerLoss, Powerless};
-pub use stage::Stage;
+pub use fault::{EffectCheck, Fault, InjectOutcome};
+pub use kill::KillTarget;
+pub use power::{PowerLoss, PowerLossTarget};
+pub use test_cluster::TestCluster;
 
-/// How long an election may take that should have happened already.
+/// Timeout for an election that should already have completed.
 const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 
-/// Whether one that is not of `struck` leads, in a later term than `term`.
-async fn elected_since(stage: &Stage, struck: &[usize], term: u64) -> bool {
+/// Returns whether a replica outside `struck` becomes leader in a term later than `term`.
+async fn elected_since(stage: &TestCluster, struck: &[usize], term: u64) -> bool {
     let others: Vec<_> = stage.indices().filter(|index| !struck.contains(index)).collect();
-    let looked = crate::until(&stage.host, "another leader", ELECTION_LIMIT, || async {
-        for &index in &others {
-            let standing = stage.group.standing(index).await;
-            if standing.is_ok_and(|standing| standing.leads() && standing.term > term) {
-                return Ok(());
+    let elected =
+        crate::until(&stage.host, "election of another leader", ELECTION_LIMIT, || async {
+            for &index in &others {
+                let view = stage.group.view(index).await;
+                if view.is_ok_and(|view| view.leads() && view.term > term) {
+                    return Ok(());
+                }
             }
-        }
-        Err("there is none".to_owned())
-    });
-    looked.await.is_ok()
+            Err("no new leader".to_owned())
+        });
+    elected.await.is_ok()
 }

@@ -1,10 +1,10 @@
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
-/// The leader stands still (SIGSTOP) until others have elected one, and then goes on where it was (SIGCONT),
-/// believing that it leads.
+/// Pauses the leader with SIGSTOP until a new leader is elected, then resumes it with SIGCONT while
+/// it still considers itself leader.
 #[derive(Default)]
 pub(super) struct PauseLeader {
     leader: Option<(usize, u64)>,
@@ -16,21 +16,21 @@ impl Fault for PauseLeader {
         "pause-leader".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let leader = stage.leader().await?;
-        let term = stage.group.standing(leader).await.map_or(0, |standing| standing.term);
+        let term = stage.group.view(leader).await.map_or(0, |view| view.term);
         stage.group.pause(leader)?;
         self.leader = Some((leader, term));
-        Ok(Begun::Struck(stage.names(&[leader])))
+        Ok(InjectOutcome::Injected(stage.names(&[leader])))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((paused, term)) = self.leader.take() else {
-            return Ok(Seen::No("a leader that was paused".to_owned()));
+            return Ok(EffectCheck::No("a paused leader".to_owned()));
         };
-        let sought = "another leader while it stood still: it must do so for longer than its lease";
+        let sought = "a new leader during the pause (the pause must outlast the leader's lease)";
         let seen = super::elected_since(stage, &[paused], term).await;
         stage.group.resume(paused)?;
-        Ok(Seen::when(seen, sought))
+        Ok(EffectCheck::when(seen, sought))
     }
 }

@@ -1,52 +1,53 @@
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::{
     error::ChaosError,
-    shim::{Cut, Damage, Survivors},
+    shim::{Cut, Damage, UnsyncedWrites},
 };
 
-/// Who loses power.
+/// The replicas that lose power.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, clap::ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-pub enum Powerless {
-    /// One replica, drawn by chance
+pub enum PowerLossTarget {
+    /// One random replica
     #[default]
     One,
-    /// Two, drawn by chance
+    /// Two random replicas
     Two,
-    /// All of them at once
+    /// All replicas simultaneously
     All,
 }
 
-/// Replicas lose power: only what they synced is on their disks when it returns, and an arbitrary part of the rest.
+/// Simulates power loss. Replicas keep their synced data and an arbitrary subset of their unsynced
+/// writes.
 pub struct PowerLoss {
     name: &'static str,
-    who: Powerless,
-    survivors: Option<Survivors>,
+    who: PowerLossTarget,
+    survivors: Option<UnsyncedWrites>,
     victims: Vec<usize>,
-    /// What became of the files of each, once that is known.
+    /// The damage to each affected replica's files, filled in when the fault is healed.
     pub damage: Vec<Damage>,
 }
 
 impl PowerLoss {
-    /// Of those; what survives is drawn by chance.
-    pub fn new(name: &'static str, who: Powerless) -> Self {
+    /// Creates a power loss fault in which the surviving unsynced writes are chosen at random.
+    pub fn new(name: &'static str, who: PowerLossTarget) -> Self {
         Self { name, who, survivors: None, victims: Vec::new(), damage: Vec::new() }
     }
 
-    /// The same, where just that survives.
+    /// Sets which unsynced writes survive, instead of choosing at random.
     #[must_use]
-    pub fn surviving(self, survivors: Survivors) -> Self {
+    pub fn surviving(self, survivors: UnsyncedWrites) -> Self {
         Self { survivors: Some(survivors), ..self }
     }
 
-    /// The last writes of one replica are torn.
+    /// Creates a fault that tears one replica's last writes at sector boundaries.
     pub fn torn_tail() -> Self {
-        Self::new("torn-tail", Powerless::One).surviving(Survivors::Some { sector: 512 })
+        Self::new("torn-tail", PowerLossTarget::One).surviving(UnsyncedWrites::Some { sector: 512 })
     }
 
-    /// Those that were struck.
+    /// Returns the indices of the replicas that lost power.
     pub fn victims(&self) -> &[usize] {
         &self.victims
     }
@@ -58,18 +59,18 @@ impl Fault for PowerLoss {
         self.name.to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let count = match self.who {
-            Powerless::One => 1,
-            Powerless::Two => 2,
-            Powerless::All => stage.group.len(),
+            PowerLossTarget::One => 1,
+            PowerLossTarget::Two => 2,
+            PowerLossTarget::All => stage.group.len(),
         };
         let (leader, mut order) = stage.leader_and_others().await?;
         order.insert(stage.chance.below(order.len() + 1), leader);
         self.victims = stage.running(&order);
         self.victims.truncate(count);
         if let Some(Err(why)) = self.victims.first().map(|&victim| stage.board(victim)) {
-            return Ok(Begun::Skipped(why));
+            return Ok(InjectOutcome::Skipped(why));
         }
         for &victim in &self.victims {
             stage.group.pause(victim)?;
@@ -77,19 +78,19 @@ impl Fault for PowerLoss {
         for &victim in &self.victims {
             stage.group.kill(victim).await?;
         }
-        Ok(Begun::Struck(stage.names(&self.victims)))
+        Ok(InjectOutcome::Injected(stage.names(&self.victims)))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         for &victim in &self.victims {
-            let survivors = self.survivors.unwrap_or_else(|| Survivors::draw(&stage.chance));
+            let survivors = self.survivors.unwrap_or_else(|| UnsyncedWrites::draw(&stage.chance));
             let Some(board) = stage.group.board(victim) else { continue };
             let made = Cut::make(board, &stage.chance, survivors);
-            let what = format!("cut the power of {}", stage.group.name(victim));
+            let what = format!("simulate power loss on {}", stage.group.name(victim));
             self.damage.push(made.map_err(ChaosError::system(what))?);
         }
         stage.revive(&self.victims)?;
         let lost = self.damage.iter().any(|damage| damage.unsynced + damage.unsynced_names > 0);
-        Ok(Seen::when(lost, "anything that was not synced when the power failed"))
+        Ok(EffectCheck::when(lost, "unsynced data at the time of the power loss"))
     }
 }

@@ -2,13 +2,13 @@ use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
-/// How long a replica may take to serve again.
+/// Timeout for a restarted replica to become ready.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// One replica after the other is stopped with SIGTERM, started, and waited for.
+/// Restarts the replicas one at a time with SIGTERM, waiting for each to become ready.
 pub(super) struct RollingRestart;
 
 #[async_trait(?Send)]
@@ -17,21 +17,21 @@ impl Fault for RollingRestart {
         "rolling-restart".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let all: Vec<_> = stage.indices().collect();
         for &index in &all {
             restart(stage, index).await?;
         }
-        Ok(Begun::Struck(stage.names(&all)))
+        Ok(InjectOutcome::Injected(stage.names(&all)))
     }
 
-    async fn heal(&mut self, _: &mut Stage) -> Result<Seen, ChaosError> {
-        // Each end and each return was waited for.
-        Ok(Seen::Yes)
+    async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        // `inject` already waited for every replica to exit and become ready again.
+        Ok(EffectCheck::Yes)
     }
 }
 
-/// Followers run another build of the program for a while: two versions in one group, and the way back.
+/// Runs a minority of followers on another build, and rolls them back when the fault is healed.
 #[derive(Default)]
 pub(super) struct TwoVersions {
     changed: Vec<usize>,
@@ -43,42 +43,41 @@ impl Fault for TwoVersions {
         "two-versions".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let Some(other) = stage.other_program.clone() else {
-            let why =
-                "there is no other build to run beside this one; name one with --other-navarch";
-            return Ok(Begun::Skipped(why.to_owned()));
+            let why = "no second build is configured; pass one with --other-navarch";
+            return Ok(InjectOutcome::Skipped(why.to_owned()));
         };
         let (_, others) = stage.leader_and_others().await?;
-        // Less than a majority, so that both versions vote on everything.
+        // Only a minority switches builds, so that both versions take part in voting.
         for &index in others.iter().take(stage.group.len() / 2) {
             self.changed.push(index);
             change(stage, index, &other).await?;
         }
-        Ok(Begun::Struck(stage.names(&self.changed)))
+        Ok(InjectOutcome::Injected(stage.names(&self.changed)))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let program = stage.program.clone();
         for index in std::mem::take(&mut self.changed) {
             change(stage, index, &program).await?;
         }
-        Ok(Seen::Yes)
+        Ok(EffectCheck::Yes)
     }
 }
 
 pub(super) async fn change(
-    stage: &mut Stage,
+    stage: &mut TestCluster,
     index: usize,
     program: &Path,
 ) -> Result<(), ChaosError> {
-    // What runs goes on with the program that it began with; the next start is another's.
+    // The new binary takes effect only when the replica next starts.
     stage.group.run_from(index, program);
     restart(stage, index).await
 }
 
-/// Stops replica `index` with SIGTERM, starts it, and waits until it serves again.
-pub(super) async fn restart(stage: &mut Stage, index: usize) -> Result<(), ChaosError> {
+/// Stops replica `index` with SIGTERM, restarts it, and waits until it is ready.
+pub(super) async fn restart(stage: &mut TestCluster, index: usize) -> Result<(), ChaosError> {
     stage.group.terminate(index).await?;
     stage.group.bring_back(index, LIMIT).await
 }

@@ -2,22 +2,23 @@ use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 
-use super::{Begun, Fault, Seen, Stage, restart::restart};
+use super::{EffectCheck, Fault, InjectOutcome, TestCluster, restart::restart};
 use crate::{error::ChaosError, proc::http, wait::until};
 
-/// Entries between two snapshots while the fault is in force.
+/// Number of log entries between snapshots while the fault is active.
 const EVERY: u64 = 50;
 
-/// The line of a replica's metrics that tells the last entry in its newest snapshot.
+/// Prefix of the metric line that reports the last log index in a replica's newest snapshot.
 const METRIC: &str = "navarch_raft_snapshot_index ";
 
-/// Limit of one look.
+/// Timeout for a metrics request, and for the first snapshot.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Replicas write a snapshot every 50 to 100 entries; one after the other is restarted for it, and back.
+/// Restarts each replica so that it writes a snapshot every 50 to 100 entries. Healing restores the
+/// default with another rolling restart.
 #[derive(Default)]
 pub(super) struct FrequentSnapshots {
-    /// Each replica that was struck, with the last entry in the first snapshot that it wrote then.
+    /// Maps each affected replica to the last log index in its first snapshot after the restart.
     struck: BTreeMap<usize, u64>,
 }
 
@@ -27,7 +28,7 @@ impl Fault for FrequentSnapshots {
         "frequent-snapshots".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut Stage) -> Result<Begun, ChaosError> {
+    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let victims: Vec<_> = stage.indices().collect();
         for &index in &victims {
             stage.group.set_snapshot_every(index, Some(EVERY))?;
@@ -36,12 +37,13 @@ impl Fault for FrequentSnapshots {
             restart(stage, index).await?;
             self.struck.insert(index, first_after(stage, index, before).await?);
         }
-        Ok(Begun::Struck(stage.names(&victims)))
+        Ok(InjectOutcome::Injected(stage.names(&victims)))
     }
 
-    async fn heal(&mut self, stage: &mut Stage) -> Result<Seen, ChaosError> {
+    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let (struck, mut written) = (std::mem::take(&mut self.struck), true);
-        // All of them first: whatever goes wrong then, none stays as it is now.
+        // All settings are reset before any restart, so that a failed restart leaves no replica
+        // misconfigured.
         for (&index, first) in &struck {
             let last = last_in_snapshot(stage, index).await;
             written &= last.is_ok_and(|last| last > first.saturating_add(EVERY));
@@ -50,27 +52,32 @@ impl Fault for FrequentSnapshots {
         for index in struck.into_keys() {
             restart(stage, index).await?;
         }
-        Ok(Seen::when(written, "several snapshots of each replica"))
+        Ok(EffectCheck::when(written, "several snapshots on each replica"))
     }
 }
 
-/// The last entry in the first snapshot after the one up to `before`. It is due at once, and says nothing of those that follow.
-async fn first_after(stage: &Stage, index: usize, before: u64) -> Result<u64, ChaosError> {
+/// Waits for a snapshot past index `before` and returns its index. That snapshot is due
+/// immediately, so it does not show that the new interval works.
+async fn first_after(stage: &TestCluster, index: usize, before: u64) -> Result<u64, ChaosError> {
     until(&stage.host, "a snapshot", LIMIT, || async {
         let last = last_in_snapshot(stage, index).await.map_err(|error| error.to_string())?;
-        if last > before { Ok(last) } else { Err(format!("{last} is the last entry in one")) }
+        if last > before {
+            Ok(last)
+        } else {
+            Err(format!("the newest snapshot ends at index {last}"))
+        }
     })
     .await
 }
 
-async fn last_in_snapshot(stage: &Stage, index: usize) -> Result<u64, ChaosError> {
+async fn last_in_snapshot(stage: &TestCluster, index: usize) -> Result<u64, ChaosError> {
     let address = stage.group.address(index);
-    let told = http::get(&stage.host, address, "/metrics", LIMIT).await.and_then(|answer| {
+    let metric = http::get(&stage.host, address, "/metrics", LIMIT).await.and_then(|answer| {
         let value = answer.body.lines().find_map(|line| line.strip_prefix(METRIC));
         let value = value.and_then(|value| value.trim().parse().ok());
         value.ok_or_else(|| format!("no `{METRIC}` in {} {}", answer.status, answer.body))
     });
-    told.map_err(|problem| ChaosError::Tool {
+    metric.map_err(|problem| ChaosError::Tool {
         program: stage.group.name(index).to_owned(),
         problem,
     })

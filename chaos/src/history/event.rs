@@ -2,40 +2,41 @@ use serde::{Deserialize, Serialize};
 
 use super::{Operation, Value};
 
-/// Whether a call begins, or how it ends.
+/// The start of a call, or its outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum EventKind {
-    /// It begins.
+    /// The client is about to send the call.
     Invoke,
-    /// It was answered.
+    /// The call succeeded.
     Ok,
-    /// It was refused: it took no effect and never will.
+    /// The call was rejected and will never take effect.
     Fail,
-    /// Nobody knows: it may have taken effect, or do so at any later time.
+    /// The outcome is unknown. The call may have taken effect or may do so later.
     Info,
 }
 
-/// A call begins or ends.
+/// A history entry that records the start or the outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// When, microseconds since the run's start. For people; checkers go by the order of events.
+    /// Microseconds since the start of the run. Informational only, because checkers use event
+    /// order.
     pub at_us: u64,
-    /// Who calls. A client has one call at a time.
+    /// The client ID. Each client has at most one call in flight.
     pub client: u32,
-    /// Which call; its two events bear the same number, and no other call does.
+    /// The call ID, shared by the call's start and outcome events.
     pub call: u64,
-    /// Whether it begins, or how it ends.
+    /// Whether this event starts the call or records its outcome.
     pub kind: EventKind,
-    /// What is asked.
+    /// The requested operation.
     pub operation: Operation,
-    /// What the answer carries.
+    /// The value in the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// The log index that the answer reflects.
+    /// The log index that the response reflects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
-    /// Why there is no answer; empty if there is one.
+    /// The error message, or empty if the call succeeded.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub why: String,
 }

@@ -7,11 +7,11 @@ use std::{
 use super::Event;
 use crate::error::ChaosError;
 
-/// Writes `events` into a file, one JSON object a line.
+/// Writes `events` to a file, one JSON object per line.
 ///
 /// # Errors
 ///
-/// If the file cannot be written.
+/// Fails if the file cannot be written.
 pub fn write(path: &Path, events: &[Event]) -> Result<(), ChaosError> {
     let written = File::create(path).and_then(|file| {
         let mut file = BufWriter::new(file);
@@ -24,11 +24,11 @@ pub fn write(path: &Path, events: &[Event]) -> Result<(), ChaosError> {
     written.map_err(ChaosError::system(format!("write {}", path.display())))
 }
 
-/// Reads what [`write()`] wrote.
+/// Reads a history file written by [`write()`].
 ///
 /// # Errors
 ///
-/// If the file cannot be read or a line is no event.
+/// Fails if the file cannot be read or a line is not a valid event.
 pub fn read(path: &Path) -> Result<Vec<Event>, ChaosError> {
     let events = File::open(path).and_then(|file| {
         let lines = BufReader::new(file).lines();
@@ -42,9 +42,8 @@ mod tests {
     use super::*;
     use crate::history::{Operation, Recorder, Value};
 
-    /// Without it a history that somebody keeps could not be checked again, or would be another one.
     #[test]
-    fn histories_come_back_as_they_were() {
+    fn history_file_round_trips_and_rejects_invalid_lines() {
         let recorder = Recorder::default();
         let key = "pool/a".to_owned();
         let write = Operation::Write { key: key.clone(), value: 3 };

@@ -1,17 +1,17 @@
-//! What clients asked and what they were told, event by event: the ground on which checkers stand.
+//! The history of client requests and responses, which is the input to the checkers.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `operation` | [`Operation`], [`Value`]: what can be asked, and what an answer carries |
-//! | `event` | [`Event`], [`EventKind`]: a call begins, or ends in one of three ways |
-//! | `recorder` | [`Recorder`], [`OpenCall`]: events as they happen, from any number of clients |
-//! | `past_call` | [`PastCall`], [`End`]: a call's two events together |
+//! | `operation` | [`Operation`], [`Value`]: requests and response values |
+//! | `event` | [`Event`], [`EventKind`]: the start of a call, or one of its three outcomes |
+//! | `recorder` | [`Recorder`], [`OpenCall`]: records events from any number of clients |
+//! | `past_call` | [`PastCall`], [`End`]: pairs a call's start with its outcome |
 //! | `stopwatch` | [`Stopwatch`]: time since the start of a run |
-//! | `file` | [`write`](fn@write), [`read`](fn@read): one JSON object a line |
+//! | `file` | [`write`](fn@write), [`read`](fn@read): JSON Lines files |
 //!
-//! Events stand in the order in which they happened, and that order, not their time, is what checkers go by: a
-//! call is recorded before it is sent, and its end after it came back. A call that ends with [`EventKind::Info`],
-//! or that never ends, may have taken effect, or do so at any later time.
+//! Checkers use the order of events, not their timestamps. A call is recorded before it is sent,
+//! and its outcome after the response arrives. A call that ends with [`EventKind::Info`], or never
+//! ends, may have taken effect or may do so at any later time.
 
 mod event;
 mod file;

@@ -2,68 +2,69 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What a client asks.
+/// An operation that a client requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum Operation {
-    /// Reads a register, linearizably.
+    /// Performs a linearizable read of a register.
     Read {
-        /// Which register.
+        /// The register name.
         key: String,
     },
     /// Sets a register.
     Write {
-        /// Which register.
+        /// The register name.
         key: String,
-        /// To what.
+        /// The new value.
         value: u64,
     },
-    /// Sets a register if it has a certain value.
+    /// Sets a register if it has the expected value.
     CompareAndSet {
-        /// Which register.
+        /// The register name.
         key: String,
-        /// What it must have.
+        /// The expected current value.
         expected: u64,
-        /// To what it is set then.
+        /// The new value.
         value: u64,
     },
-    /// Adds an element to a set, as a registration or an order does; to be done once, however often it is sent.
+    /// Adds an element to a set, such as a node registration or launch request. Must take effect
+    /// only once, even if retried.
     Add {
-        /// Which set.
+        /// The set name.
         set: String,
-        /// What is added; nobody else adds the same.
+        /// The element, which is unique across all clients.
         element: String,
     },
-    /// Lists all of a set.
+    /// Lists all elements of a set.
     Scan {
-        /// Which set.
+        /// The set name.
         set: String,
-        /// Whose: the replica that is asked.
+        /// The replica that serves the scan.
         replica: String,
     },
-    /// Reads a page of the journal.
+    /// Reads a page of the event log.
     ReadJournal {
-        /// Only events after this index.
+        /// The index after which the page starts.
         since: u64,
     },
 }
 
-/// What an answer carries beside that it is one.
+/// The value in a successful response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Value {
-    /// A register's value; none: there is no such register.
+    /// A register's value, or `None` if the register does not exist.
     Register(Option<u64>),
-    /// Whether a compare-and-set found what it expected.
+    /// Whether a compare-and-set found the expected value.
     Swapped(bool),
-    /// Each element of a set, and how often it is there: once, if all is well.
+    /// Each element of a set with its number of occurrences, which should be 1.
     Elements(BTreeMap<String, u64>),
-    /// Indices of a page of the journal.
+    /// The event indices in a page of the event log.
     Journal(Vec<u64>),
 }
 
 impl Operation {
-    /// The register that it is about.
+    /// Returns the register that the operation accesses, if any.
     pub fn key(&self) -> Option<&str> {
         match self {
             Self::Read { key } | Self::Write { key, .. } | Self::CompareAndSet { key, .. } => {

@@ -2,39 +2,39 @@ use std::collections::BTreeMap;
 
 use super::{Event, EventKind, Operation, Value};
 
-/// A call of a history.
+/// A call in a history, paired with its outcome.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PastCall<'a> {
-    /// Who called.
+    /// The client ID.
     pub client: u32,
-    /// What was asked.
+    /// The requested operation.
     pub operation: &'a Operation,
-    /// The place of its beginning among the events.
+    /// The position of the call's start event in the history.
     pub began: usize,
-    /// What became of it.
+    /// The outcome of the call.
     pub end: End<'a>,
 }
 
-/// What became of a call.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End<'a> {
-    /// It was answered.
+    /// The call succeeded.
     Ok {
-        /// The place of its end among the events.
+        /// The position of the response event in the history.
         at: usize,
-        /// What the answer carries.
+        /// The value in the response.
         value: Option<&'a Value>,
-        /// The log index that the answer reflects.
+        /// The log index that the response reflects.
         index: Option<u64>,
     },
-    /// It was refused.
+    /// The call was rejected.
     Failed,
-    /// Nobody knows.
+    /// The call may or may not have taken effect.
     Unknown,
 }
 
 impl<'a> PastCall<'a> {
-    /// All calls of `history`, in the order in which they began.
+    /// Returns all calls in `history`, ordered by start.
     pub fn all(history: &'a [Event]) -> Vec<Self> {
         let mut open = BTreeMap::new();
         let mut calls: Vec<Self> = Vec::new();
@@ -51,7 +51,8 @@ impl<'a> PastCall<'a> {
                 EventKind::Fail => End::Failed,
                 EventKind::Info => End::Unknown,
             };
-            // An end without a beginning says nothing of when it could have taken effect.
+            // An outcome without a start event is ignored, because the call's time range is
+            // unknown.
             if let Some(call) = open.remove(call).and_then(|place: usize| calls.get_mut(place)) {
                 call.end = end;
             }
@@ -59,7 +60,7 @@ impl<'a> PastCall<'a> {
         calls
     }
 
-    /// Whether it was answered.
+    /// Returns whether the call succeeded.
     pub fn is_ok(&self) -> bool {
         matches!(self.end, End::Ok { .. })
     }
@@ -70,9 +71,8 @@ mod tests {
     use super::*;
     use crate::history::Recorder;
 
-    /// Without it a write whose answer was lost could count as refused, and its effect as a phantom.
     #[test]
-    fn calls_without_an_end_stay_open() {
+    fn call_without_response_has_unknown_outcome() {
         let recorder = Recorder::default();
         let add =
             |element: &str| Operation::Add { set: "s".to_owned(), element: element.to_owned() };

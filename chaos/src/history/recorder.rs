@@ -2,14 +2,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::{Event, EventKind, Operation, Value};
 
-/// Takes down what clients ask and are told, in the order in which it happens. Clones write into one history.
-/// Time is the caller's, so that it works under simulated time too.
+/// Records client requests and responses in order. Clones share one history. The caller supplies
+/// the timestamps, so the recorder also works in simulated time.
 #[derive(Clone, Debug, Default)]
 pub struct Recorder(Arc<Mutex<Vec<Event>>>);
 
-/// A call that was sent and has not come back. One that is dropped stays open for ever.
+/// A call that is awaiting its response. If the value is dropped, the call's outcome stays unknown.
 #[derive(Debug)]
-#[must_use = "a call that nobody ends stays open for ever"]
+#[must_use = "the call's outcome stays unknown unless it is recorded"]
 pub struct OpenCall {
     recorder: Recorder,
     client: u32,
@@ -18,10 +18,11 @@ pub struct OpenCall {
 }
 
 impl Recorder {
-    /// Notes that `client` is about to send `operation`, `at_us` microseconds after the run's start.
+    /// Records that `client` is about to send `operation`, `at_us` microseconds after the start of
+    /// the run.
     pub fn invoke(&self, at_us: u64, client: u32, operation: Operation) -> OpenCall {
         let mut events = self.lock();
-        // No two calls begin at the same place of the history.
+        // The position of the start event serves as a unique call ID.
         let call = events.len() as u64;
         events.push(Event {
             at_us,
@@ -36,7 +37,7 @@ impl Recorder {
         OpenCall { recorder: self.clone(), client, call, operation }
     }
 
-    /// All events so far.
+    /// Returns all events recorded so far.
     pub fn events(&self) -> Vec<Event> {
         self.lock().clone()
     }
@@ -47,17 +48,17 @@ impl Recorder {
 }
 
 impl OpenCall {
-    /// It was answered: with what, and which log index the answer reflects.
+    /// Records a successful response, with its value and the log index that it reflects.
     pub fn ok(self, at_us: u64, value: Option<Value>, index: Option<u64>) {
         self.end(at_us, EventKind::Ok, (value, index, String::new()));
     }
 
-    /// It was refused: it took no effect and never will.
+    /// Records that the call was rejected and will never take effect.
     pub fn fail(self, at_us: u64, why: String) {
         self.end(at_us, EventKind::Fail, (None, None, why));
     }
 
-    /// Nobody knows what became of it.
+    /// Records that the call's outcome is unknown.
     pub fn info(self, at_us: u64, why: String) {
         self.end(at_us, EventKind::Info, (None, None, why));
     }

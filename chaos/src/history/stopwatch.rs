@@ -1,6 +1,6 @@
 use navarch_host::{Clock, Instant};
 
-/// Counts from a run's start, by whatever clock the run goes by.
+/// Measures the time since the start of a run, on a real or simulated clock.
 #[derive(Clone)]
 pub struct Stopwatch {
     clock: Clock,
@@ -8,12 +8,12 @@ pub struct Stopwatch {
 }
 
 impl Stopwatch {
-    /// Begins to count now.
+    /// Starts a stopwatch at the clock's current time.
     pub fn start(clock: &Clock) -> Self {
         Self { clock: clock.clone(), start: clock.now() }
     }
 
-    /// Microseconds since the start.
+    /// Returns the elapsed microseconds.
     pub fn at_us(&self) -> u64 {
         u64::try_from(self.clock.now().since(self.start).as_micros()).unwrap_or(u64::MAX)
     }

@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// What was acknowledged is there at the end, on every replica.
+/// Checks that every acknowledged write is present on every replica at the end of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct AcknowledgedKept;
 
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{self, Held, Violated},
     };
 
-    /// Without it a write could be lost after it was acknowledged, and the run pass.
     #[test]
-    fn a_lost_element_is_found() {
+    fn lost_acknowledged_element_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] = [(&[("a", 1)], Held), (&[("b", 1)], Violated)];
         for (elements, expected) in table {
             assert_eq!(AcknowledgedKept.check(&added_a_and_found(elements)).verdict(), expected);

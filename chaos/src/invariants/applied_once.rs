@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// What was sent again under its request id took effect once.
+/// Checks that a write retried with the same request ID takes effect only once.
 #[derive(Clone, Copy, Debug)]
 pub struct AppliedOnce;
 
@@ -14,7 +14,7 @@ impl Invariant for AppliedOnce {
     }
 
     fn claim(&self) -> &'static str {
-        "nothing is applied twice, however often it is sent"
+        "no write is applied twice, even when retried"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{self, Held, Violated},
     };
 
-    /// Without it a retry could take effect again, and the run pass.
     #[test]
-    fn a_second_effect_is_found() {
+    fn element_applied_twice_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] = [(&[("a", 1)], Held), (&[("a", 2)], Violated)];
         for (elements, expected) in table {
             assert_eq!(AppliedOnce.check(&added_a_and_found(elements)).verdict(), expected);

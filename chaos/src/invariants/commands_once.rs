@@ -8,7 +8,7 @@ use crate::{
     evidence::{Evidence, Receipt},
 };
 
-/// Each command is delivered until its agent has it, and takes effect once.
+/// Checks that each command reaches its agent and is executed exactly once.
 #[derive(Clone, Copy, Debug)]
 pub struct CommandsOnce;
 
@@ -32,27 +32,31 @@ impl Invariant for CommandsOnce {
             let times = noted.get(command_id.as_str()).map_or(0, |receipt| receipt.executions);
             let once = match command.state() {
                 CommandState::Succeeded | CommandState::Failed => times == 1,
-                // Nobody got it in time; whoever got it late did it once.
+                // An expired command may still have reached the agent late, but must not run twice.
                 CommandState::Expired => times <= 1,
                 CommandState::Unknown | CommandState::Queued | CommandState::Delivered => {
-                    findings.undecided(format!("{command_id} of {node_id} has not ended"));
+                    findings
+                        .undecided(format!("command {command_id} on {node_id} has not finished"));
                     times <= 1
                 }
             };
             findings.expect(once, || {
                 let state = command.state();
-                format!("{node_id} executed command {command_id} {times} times; it is {state:?}")
+                format!(
+                    "{node_id} executed command {command_id} {times} times; its state is \
+                     {state:?}"
+                )
             });
         }
         let issued: BTreeSet<_> =
             evidence.commands.iter().map(|one| one.command_id.as_str()).collect();
         for receipt in receipts.iter().filter(|receipt| receipt.executions > 1) {
-            // One whose issue was not acknowledged may run, but no more than once either.
+            // A command that the API never acknowledged may still run, but at most once.
             findings.expect(issued.contains(receipt.command_id.as_str()), || {
                 format!("{} executed {} more than once", receipt.node_id, receipt.command_id)
             });
         }
-        findings.figure(format!("{} receipts", receipts.len()));
+        findings.add_statistic(format!("{} receipts", receipts.len()));
         findings
     }
 }
@@ -62,9 +66,8 @@ mod tests {
     use super::*;
     use crate::record::Verdict::{Held, Unknown, Violated};
 
-    /// Without it a command could be lost, or a machine be drained or reset twice.
     #[test]
-    fn commands_that_ran_never_or_twice_are_found() {
+    fn command_executed_never_or_twice_is_a_violation() {
         use CommandState::{Expired, Queued, Succeeded};
         let table = [
             (Succeeded, Some(1), Held),
@@ -97,6 +100,10 @@ mod tests {
         }
         let twice = Receipt { command_id: "x".to_owned(), executions: 2, ..Receipt::default() };
         let evidence = Evidence { receipts: Some(vec![twice]), ..Evidence::default() };
-        assert_eq!(CommandsOnce.check(&evidence).verdict(), Violated, "of unknown issue");
+        assert_eq!(
+            CommandsOnce.check(&evidence).verdict(),
+            Violated,
+            "an unacknowledged command must not run twice"
+        );
     }
 }

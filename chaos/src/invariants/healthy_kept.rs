@@ -5,11 +5,11 @@ use navarch_proto::timestamp::to_unix_ms;
 use super::Invariant;
 use crate::{
     checkers::Findings,
-    evidence::{Beating, Evidence, Window, cloud::is_given_back},
+    evidence::{Evidence, HeartbeatWindow, Window, cloud::is_terminated_by_navarch},
 };
 
-/// Nothing ends a machine whose node kept beating, or declares such a node lost, in a failover or whenever else a run looks.
-/// What the run itself had given back does not count.
+/// Checks that a node that keeps sending heartbeats is neither terminated nor declared lost during
+/// a failover or another monitored window. Terminations that the test requested are exempt.
 #[derive(Clone, Copy, Debug)]
 pub struct HealthyKept;
 
@@ -19,7 +19,7 @@ impl Invariant for HealthyKept {
     }
 
     fn claim(&self) -> &'static str {
-        "a failover ends no node that kept beating, and declares none lost"
+        "a failover never terminates a node that sends heartbeats, or declares it lost"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -27,7 +27,7 @@ impl Invariant for HealthyKept {
         let ends = ends(evidence);
         let mut pairs = 0_usize;
         for failover in &evidence.failovers {
-            for Beating { node_id, machine, window } in &evidence.beating {
+            for HeartbeatWindow { node_id, machine, window } in &evidence.heartbeats {
                 if !overlap(window, failover) {
                     continue;
                 }
@@ -35,18 +35,22 @@ impl Invariant for HealthyKept {
                 let named = [node_id.as_str(), machine.as_str()];
                 for (at_ms, what) in named.iter().filter_map(|name| ends.get(name)).flatten() {
                     findings.expect(!(failover.holds(*at_ms) && window.holds(*at_ms)), || {
-                        format!("{what} at {at_ms}, and {node_id} beat all the time")
+                        format!(
+                            "{what} at {at_ms}, although {node_id} never stopped sending \
+                             heartbeats"
+                        )
                     });
                 }
             }
         }
         findings.checked(pairs);
-        findings.figure(format!("{} stretches of beating", evidence.beating.len()));
+        findings.add_statistic(format!("{} heartbeat periods", evidence.heartbeats.len()));
         findings
     }
 }
 
-/// When nodes were declared lost, and machines given back, by the ids of both.
+/// Returns the times at which nodes were declared lost or instances were terminated, keyed by node
+/// or instance ID.
 fn ends(evidence: &Evidence) -> BTreeMap<&str, Vec<(u64, String)>> {
     let mut ends: BTreeMap<&str, Vec<(u64, String)>> = BTreeMap::new();
     for event in evidence.journal().iter().filter(|event| event.kind == "node-lost") {
@@ -57,10 +61,10 @@ fn ends(evidence: &Evidence) -> BTreeMap<&str, Vec<(u64, String)>> {
     for entry in evidence.ledger.iter().flatten() {
         let machine = entry.instance_id.as_deref().unwrap_or_default();
         let order = entry.idempotency_key.as_deref().unwrap_or_default();
-        let wanted = [machine, order].iter().any(|id| evidence.given_back.contains(*id));
-        if is_given_back(entry) && !wanted {
-            let told = format!("machine {machine} was given back");
-            ends.entry(machine).or_default().push((entry.at_ms, told));
+        let wanted = [machine, order].iter().any(|id| evidence.terminated.contains(*id));
+        if is_terminated_by_navarch(entry) && !wanted {
+            let description = format!("instance {machine} was terminated");
+            ends.entry(machine).or_default().push((entry.at_ms, description));
         }
     }
     ends
@@ -74,7 +78,7 @@ fn overlap(one: &Window, other: &Window) -> bool {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{event, given_back, told},
+        evidence::samples::{event, evidence_from, terminated},
         record::Verdict::{Held, Unknown, Violated},
     };
 
@@ -82,26 +86,29 @@ mod tests {
         Window { from_ms, until_ms }
     }
 
-    /// Without it a new leader could take the silence of its own birth for the death of nodes.
     #[test]
-    fn ends_of_beating_nodes_in_a_failover_are_found() {
+    fn removing_node_with_heartbeats_during_failover_is_a_violation() {
         let table = [
             (window(0, 50), vec![], vec![], Held),
-            (window(0, 50), vec![given_back(30, 1, "i1")], vec![], Violated),
+            (window(0, 50), vec![terminated(30, 1, "i1")], vec![], Violated),
             (window(0, 50), vec![], vec![event(30, "node/n1", "node-lost", "silent")], Violated),
-            (window(0, 50), vec![given_back(45, 1, "i1")], vec![], Held),
-            (window(0, 25), vec![given_back(30, 1, "i1")], vec![], Held),
-            (window(60, 90), vec![given_back(30, 1, "i1")], vec![], Unknown),
+            (window(0, 50), vec![terminated(45, 1, "i1")], vec![], Held),
+            (window(0, 25), vec![terminated(30, 1, "i1")], vec![], Held),
+            (window(60, 90), vec![terminated(30, 1, "i1")], vec![], Unknown),
         ];
-        for (beat, ledger, journal, expected) in table {
-            let mut evidence = told(journal, ledger);
+        for (period, ledger, journal, expected) in table {
+            let mut evidence = evidence_from(journal, ledger);
             evidence.failovers = vec![window(20, 40)];
             let (node_id, machine) = ("n1".to_owned(), "m-i1".to_owned());
-            evidence.beating = vec![Beating { node_id, machine, window: beat }];
+            evidence.heartbeats = vec![HeartbeatWindow { node_id, machine, window: period }];
             assert_eq!(HealthyKept.check(&evidence).verdict(), expected, "{evidence:?}");
             if evidence.ledger.as_ref().is_some_and(|ledger| !ledger.is_empty()) {
-                evidence.given_back.insert("i1".to_owned());
-                assert_ne!(HealthyKept.check(&evidence).verdict(), Violated, "it was asked for");
+                evidence.terminated.insert("i1".to_owned());
+                assert_ne!(
+                    HealthyKept.check(&evidence).verdict(),
+                    Violated,
+                    "the test requested this termination"
+                );
             }
         }
     }

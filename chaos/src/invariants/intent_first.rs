@@ -5,10 +5,10 @@ use navarch_fake_cloud::audit_log::Effect;
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Events by which an instance comes into the records before its machine is bought, or is taken over with it.
+/// Event kinds that record an instance before it is launched, or when it is adopted.
 const DECISIONS: [&str; 2] = ["instance-requested", "instance-adopted"];
 
-/// Nothing is bought that the group has not decided on before: each purchase carries an order from the journal.
+/// Checks that every launched instance has a matching decision in the event log.
 #[derive(Clone, Copy, Debug)]
 pub struct IntentFirst;
 
@@ -18,14 +18,14 @@ impl Invariant for IntentFirst {
     }
 
     fn claim(&self) -> &'static str {
-        "nothing is bought that was not decided on before"
+        "no instance is launched without a recorded decision"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
         let mut findings = Findings::default();
         let Some(ledger) = &evidence.ledger else { return findings };
-        if !evidence.has_whole_journal() {
-            findings.undecided("no journal goes back to the first event");
+        if !evidence.has_complete_event_log() {
+            findings.undecided("no event log still contains the first event");
             return findings;
         }
         let decided: BTreeSet<_> = evidence
@@ -41,10 +41,13 @@ impl Invariant for IntentFirst {
             }
             findings.checked(1);
             findings.expect(decided.contains(order), || {
-                format!("machine {:?} of order {order:?} was never decided on", entry.instance_id)
+                format!(
+                    "instance {:?} of launch request {order:?} has no recorded decision",
+                    entry.instance_id
+                )
             });
         }
-        findings.figure(format!("{} decisions", decided.len()));
+        findings.add_statistic(format!("{} decisions", decided.len()));
         findings
     }
 }
@@ -53,13 +56,12 @@ impl Invariant for IntentFirst {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{bought, event, told},
+        evidence::samples::{event, evidence_from, launched},
         record::Verdict::{Held, Unknown, Violated},
     };
 
-    /// Without it a leader could buy first and decide afterwards, and a machine be left that nobody knows.
     #[test]
-    fn a_purchase_without_a_decision_is_found() {
+    fn launch_without_recorded_decision_is_a_violation() {
         let decision = |at| event(at, "instance/i1", "instance-requested", "too few");
         let table = [
             (vec![decision(1)], "i1", Held),
@@ -67,10 +69,14 @@ mod tests {
             (vec![decision(7)], "i1", Unknown),
         ];
         for (journal, order, expected) in table {
-            let mut evidence = told(journal, vec![bought(1, 1, order)]);
+            let mut evidence = evidence_from(journal, vec![launched(1, 1, order)]);
             assert_eq!(IntentFirst.check(&evidence).verdict(), expected);
             evidence.outside_orders.insert(order.to_owned());
-            assert_eq!(IntentFirst.check(&evidence).verdict(), Unknown, "nobody of ours bought it");
+            assert_eq!(
+                IntentFirst.check(&evidence).verdict(),
+                Unknown,
+                "the instance was launched outside Navarch"
+            );
         }
     }
 }

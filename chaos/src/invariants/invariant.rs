@@ -4,37 +4,37 @@ use crate::{
     record::{InvariantRecord, Verdict},
 };
 
-/// Something that must hold, whatever happens.
+/// A safety property that must hold under every fault.
 pub trait Invariant: Sync {
-    /// Under which name it is reported, as `bought-once`.
+    /// Returns the name used in reports, such as `bought-once`.
     fn name(&self) -> &'static str;
 
-    /// What it claims, in one sentence.
+    /// Returns a one-sentence description of the property.
     fn claim(&self) -> &'static str;
 
-    /// Looks for what breaks it. Nothing checked is nothing known.
+    /// Searches `evidence` for violations. The verdict is unknown if there is nothing to check.
     fn check(&self, evidence: &Evidence) -> Findings;
 }
 
-/// What `invariants` come to, in their order.
+/// Checks each of `invariants` against `evidence` and returns the results in the same order.
 pub fn judge(invariants: &[&dyn Invariant], evidence: &Evidence) -> Vec<InvariantRecord> {
     let judged = |invariant: &&dyn Invariant| invariant.check(evidence).record(invariant.name());
     invariants.iter().map(judged).collect()
 }
 
-/// What was found broken, each with the name of its invariant.
-pub fn complaints(records: &[InvariantRecord]) -> Vec<String> {
+/// Returns a message for each violated invariant, prefixed with its name.
+pub fn violation_messages(records: &[InvariantRecord]) -> Vec<String> {
     let broken = records.iter().filter(|record| record.verdict == Verdict::Violated);
     broken.map(|record| format!("{}: {}", record.invariant, record.evidence)).collect()
 }
 
-/// What did not hold, be it broken or not known, each with the name of its invariant: for runs that bring evidence of
-/// every one of `records`, and have not passed while one is open.
+/// Returns a message for each violated or inconclusive invariant, prefixed with its name. For runs
+/// that must supply evidence for every invariant in `records`.
 pub fn unmet(records: &[InvariantRecord]) -> Vec<String> {
     let unmet = records.iter().filter(|record| record.verdict != Verdict::Held);
-    let told = unmet.map(|record| match record.verdict {
+    let description = unmet.map(|record| match record.verdict {
         Verdict::Unknown => format!("{}: unknown: {}", record.invariant, record.evidence),
         Verdict::Held | Verdict::Violated => format!("{}: {}", record.invariant, record.evidence),
     });
-    told.collect()
+    description.collect()
 }

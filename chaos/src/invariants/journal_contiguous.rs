@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// The journal of each replica has no gap and no duplicate.
+/// Checks that no replica's event log has gaps or duplicates.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalContiguous;
 
@@ -14,7 +14,7 @@ impl Invariant for JournalContiguous {
     }
 
     fn claim(&self) -> &'static str {
-        "no journal has a gap"
+        "no event log has a gap"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it a replica could leave events out.
     #[test]
-    fn a_gap_is_found() {
+    fn gap_in_event_log_is_a_violation() {
         for (index, expected) in [(2, Held), (3, Violated)] {
             let of = |second| vec![event(1, "fleet", "a", ""), event(second, "fleet", "b", "")];
             let journals = [("r1".to_owned(), of(2)), ("r2".to_owned(), of(index))].into();

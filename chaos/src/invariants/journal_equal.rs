@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// All replicas tell the same journal, as far as each has come.
+/// Checks that all replicas have the same event at every index that they share.
 #[derive(Clone, Copy, Debug)]
 pub struct JournalEqual;
 
@@ -14,7 +14,7 @@ impl Invariant for JournalEqual {
     }
 
     fn claim(&self) -> &'static str {
-        "all journals tell the same"
+        "all replicas have the same event log"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it two replicas could tell different stories.
     #[test]
-    fn another_story_is_found() {
+    fn differing_event_logs_are_a_violation() {
         for (kind, expected) in [("b", Held), ("c", Violated)] {
             let of = |second| vec![event(1, "fleet", "a", ""), event(2, "fleet", second, "")];
             let journals = [("r1".to_owned(), of("b")), ("r2".to_owned(), of(kind))].into();

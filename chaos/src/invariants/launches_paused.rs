@@ -5,8 +5,9 @@ use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// After machines that never served, none is ordered for their pool before its pause is over, so that the same mistake is paid for
-/// seldom. For pools that order in a single place.
+/// Checks that a pool launches nothing during the backoff that follows instances that never became
+/// ready. The backoff limits the cost of a repeated misconfiguration. Applies only to pools with a
+/// single location.
 #[derive(Clone, Copy, Debug)]
 pub struct LaunchesPaused;
 
@@ -16,12 +17,12 @@ impl Invariant for LaunchesPaused {
     }
 
     fn claim(&self) -> &'static str {
-        "a pool whose machines never serve orders none during its pause"
+        "a pool launches nothing during the backoff after instances that never became ready"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
         let mut findings = Findings::default();
-        // Until when each pool waits, milliseconds.
+        // This maps each pool to the end of its backoff, in milliseconds.
         let mut waits: BTreeMap<&str, u64> = BTreeMap::new();
         for event in evidence.journal() {
             let at_ms = event.time.as_ref().map_or(0, to_unix_ms);
@@ -32,7 +33,7 @@ impl Invariant for LaunchesPaused {
                     waits.insert(pool, at_ms + pause_ms);
                     findings.checked(1);
                 }
-                // What is ordered otherwise is tried at once.
+                // A manual retry or a configuration change ends the backoff immediately.
                 "pool-retried" | "pool-changed" | "pool-removed" => drop(waits.remove(pool)),
                 "provider-changed" => waits.clear(),
                 "instance-requested" => {
@@ -40,7 +41,8 @@ impl Invariant for LaunchesPaused {
                     let until_ms = waits.get(pool).copied().unwrap_or(0);
                     findings.expect(until_ms <= at_ms, || {
                         format!(
-                            "{} is ordered for {pool}, which waits until {until_ms}",
+                            "{} was requested for {pool}, whose launches are paused until \
+                             {until_ms}",
                             event.subject
                         )
                     });
@@ -61,13 +63,12 @@ fn after<'a>(event: &'a FleetEvent, field: &str) -> &'a str {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{changing, event, told},
+        evidence::samples::{changing, event, evidence_from},
         record::Verdict::{Held, Unknown, Violated},
     };
 
-    /// Without it a wrong image could cost a machine a second, and no run would show it.
     #[test]
-    fn an_order_during_a_pause_is_found() {
+    fn launch_during_backoff_is_a_violation() {
         let pause = || changing(event(10, "pool/a", "launch-backoff", ""), "pause_ms", "100");
         let order =
             |at, pool| changing(event(at, "instance/i", "instance-requested", ""), "pool", pool);
@@ -79,7 +80,7 @@ mod tests {
             (vec![pause(), retried, order(50, "a")], Held),
         ];
         for (journal, expected) in table {
-            let evidence = told(journal, Vec::new());
+            let evidence = evidence_from(journal, Vec::new());
             assert_eq!(LaunchesPaused.check(&evidence).verdict(), expected, "{evidence:?}");
         }
     }

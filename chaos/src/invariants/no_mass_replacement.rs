@@ -8,8 +8,8 @@ use crate::{
     evidence::{CutOff, Evidence},
 };
 
-/// When part of a pool is cut off, machines are replaced within the budget; while a breaker of the pool or the
-/// fleet is open, none is.
+/// Checks that disconnected nodes are replaced within the disruption budget, and that no node is
+/// replaced while a pool or fleet breaker is open.
 #[derive(Clone, Copy, Debug)]
 pub struct NoMassReplacement;
 
@@ -19,7 +19,8 @@ impl Invariant for NoMassReplacement {
     }
 
     fn claim(&self) -> &'static str {
-        "a part of a pool that is cut off is replaced within its budget, and never past a breaker"
+        "disconnected nodes are replaced within the disruption budget, and never while a breaker \
+         is open"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,36 +31,42 @@ impl Invariant for NoMassReplacement {
             let replaced = replaced.filter(|one| window.holds(one.at_ms)).count();
             findings.checked(1);
             findings.expect(replaced <= *most_replaced as usize, || {
-                format!("{percent} % of {pool}: {replaced} replaced, {most_replaced} may be")
+                format!(
+                    "{percent} % of {pool} disconnected: {replaced} replaced, limit \
+                     {most_replaced}"
+                )
             });
-            findings.figure(format!("{percent} % of {pool}: {replaced} replaced"));
+            findings
+                .add_statistic(format!("{percent} % of {pool} disconnected: {replaced} replaced"));
         }
-        for Replacement { instance, pool, past_a_breaker, .. } in &replacements {
+        for Replacement { instance, pool, breaker_was_open, .. } in &replacements {
             findings.checked(1);
-            findings.expect(!past_a_breaker, || {
-                format!("{instance} of {pool} replaces a machine past an open breaker")
+            findings.expect(!breaker_was_open, || {
+                format!(
+                    "{instance} of {pool} was requested as a replacement while a breaker was open"
+                )
             });
         }
         findings
     }
 }
 
-/// A machine that was ordered in place of another.
+/// An instance that was requested to replace another instance.
 struct Replacement<'a> {
     instance: &'a str,
     pool: &'a str,
     at_ms: u64,
-    past_a_breaker: bool,
+    breaker_was_open: bool,
 }
 
-/// The journal is in order, so that what stands after the opening of a breaker came after it.
+/// Returns all replacements in `events`, noting for each whether a breaker was open at the time.
 fn replacements(events: &[FleetEvent]) -> Vec<Replacement<'_>> {
     let (mut replacements, mut open) = (Vec::new(), BTreeSet::new());
     for event in events {
         let change = |field: &str| event.changes.iter().find(|change| change.field == field);
         match event.kind.as_str() {
             "breaker-opened" => drop(open.insert(event.subject.as_str())),
-            // While an operator decides in its place, what it says itself binds nobody.
+            // An operator override takes precedence over the breaker's computed state.
             "breaker-closed" | "breaker-overridden" => drop(open.remove(event.subject.as_str())),
             "instance-requested" if change("replaces").is_some() => {
                 let pool = change("pool").map_or("", |change| change.after.as_str());
@@ -70,7 +77,7 @@ fn replacements(events: &[FleetEvent]) -> Vec<Replacement<'_>> {
                     instance: &event.subject,
                     pool,
                     at_ms: event.time.as_ref().map_or(0, to_unix_ms),
-                    past_a_breaker: open.iter().any(stops),
+                    breaker_was_open: open.iter().any(stops),
                 });
             }
             _ => {}
@@ -85,7 +92,7 @@ mod tests {
     use crate::{
         evidence::{
             Window,
-            samples::{changing, event, told},
+            samples::{changing, event, evidence_from},
         },
         record::Verdict::{Held, Violated},
     };
@@ -95,9 +102,8 @@ mod tests {
         changing(changing(requested, "pool", "a"), "replaces", "i0")
     }
 
-    /// Without it a network that fails could cost a whole pool, and its jobs.
     #[test]
-    fn replacements_beyond_the_budget_or_past_a_breaker_are_found() {
+    fn replacement_over_limit_or_with_open_breaker_is_a_violation() {
         let opened = |at, subject| event(at, subject, "breaker-opened", "many are silent");
         let closed = |at, subject| event(at, subject, "breaker-closed", "calm");
         let table = [
@@ -111,7 +117,7 @@ mod tests {
             (vec![opened(3, "pool/a"), closed(4, "pool/a"), replacement(5)], Held),
         ];
         for (journal, expected) in table {
-            let mut evidence = told(journal, Vec::new());
+            let mut evidence = evidence_from(journal, Vec::new());
             let window = Window { from_ms: 1, until_ms: 10 };
             let pool = "a".to_owned();
             evidence.cut_offs = vec![CutOff { pool, percent: 30, window, most_replaced: 2 }];

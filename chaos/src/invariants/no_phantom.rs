@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// Nothing is there that nobody sent, or that was refused.
+/// Checks that the state contains no data that was never sent or was rejected.
 #[derive(Clone, Copy, Debug)]
 pub struct NoPhantom;
 
@@ -14,7 +14,7 @@ impl Invariant for NoPhantom {
     }
 
     fn claim(&self) -> &'static str {
-        "nothing is there that nobody sent"
+        "the state contains only data that clients sent"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{self, Held, Violated},
     };
 
-    /// Without it records from nowhere could pass.
     #[test]
-    fn an_element_from_nowhere_is_found() {
+    fn element_that_was_never_sent_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] =
             [(&[("a", 1)], Held), (&[("a", 1), ("b", 1)], Violated)];
         for (elements, expected) in table {

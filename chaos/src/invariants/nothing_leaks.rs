@@ -5,7 +5,8 @@ use navarch_proto::api::{InstanceInfo, InstanceState, PoolInfo};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// After quiet the cloud has the machines that the records say, and every pool has its target of them.
+/// Checks that, after recovery, the cloud's instances match the instance records and every pool is
+/// at its target size.
 #[derive(Clone, Copy, Debug)]
 pub struct NothingLeaks;
 
@@ -15,7 +16,7 @@ impl Invariant for NothingLeaks {
     }
 
     fn claim(&self) -> &'static str {
-        "after quiet: machines = records = targets"
+        "after recovery, cloud instances match instance records and pool targets"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -34,13 +35,15 @@ impl Invariant for NothingLeaks {
         let records: BTreeSet<_> = running.iter().map(|one| &one.provider_ref).collect();
         let ours: BTreeSet<_> = machines.difference(&evidence.strangers).collect();
         for machine in ours.difference(&records) {
-            findings.violated(format!("machine {machine} has no record"));
+            findings.violated(format!("cloud instance {machine} has no record"));
         }
         for machine in records.difference(&ours) {
-            findings.violated(format!("the record of {machine} has no machine"));
+            findings.violated(format!("the record of {machine} has no cloud instance"));
         }
-        for stranger in evidence.strangers.difference(machines) {
-            findings.violated(format!("machine {stranger} is somebody else's, and is gone"));
+        for unmanaged_id in evidence.strangers.difference(machines) {
+            findings.violated(format!(
+                "instance {unmanaged_id} is not managed by Navarch but was terminated"
+            ));
         }
         findings.checked(ours.len() + pools.len());
         let mut by_pool: BTreeMap<&str, u32> = BTreeMap::new();
@@ -50,18 +53,19 @@ impl Invariant for NothingLeaks {
         for pool in pools {
             let PoolInfo { name, target, size, running, occupancy, healthy_nodes, .. } = pool;
             let records = by_pool.get(name.as_str()).copied().unwrap_or(0);
-            let figures = [*size, *running, *occupancy, *healthy_nodes, records];
-            findings.expect(figures.iter().all(|figure| figure == target), || {
+            let counts = [*size, *running, *occupancy, *healthy_nodes, records];
+            findings.expect(counts.iter().all(|count| count == target), || {
                 format!(
-                    "{name} wants {target}; size, running, occupancy, healthy, records: {figures:?}"
+                    "{name} has target {target}, but size, running, occupancy, healthy, records \
+                     are {counts:?}"
                 )
             });
         }
         for pool in evidence.maxima.keys() {
             let is_there = pools.iter().any(|one| one.name == *pool);
-            findings.expect(is_there, || format!("pool {pool} is gone"));
+            findings.expect(is_there, || format!("pool {pool} no longer exists"));
         }
-        findings.figure(format!("{} machines of {} pools", ours.len(), pools.len()));
+        findings.add_statistic(format!("{} instances in {} pools", ours.len(), pools.len()));
         findings
     }
 }
@@ -98,9 +102,8 @@ mod tests {
         NothingLeaks.check(&evidence).verdict()
     }
 
-    /// Without it a machine that nobody remembers could run, and cost, for ever.
     #[test]
-    fn whatever_does_not_add_up_is_found() {
+    fn mismatch_of_instances_records_or_target_is_a_violation() {
         let table: [(&[&str], &[&str], u32, Verdict); 5] = [
             (&["m1", "m2", "theirs"], &["m1", "m2"], 2, Held),
             (&["m1", "m2", "theirs"], &["m1"], 1, Violated),

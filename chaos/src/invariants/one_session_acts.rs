@@ -6,8 +6,8 @@ use navarch_proto::api::FleetEvent;
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// What a leader's session does at a cloud was decided in it or before it. A late effect of an older session is
-/// one that was decided while it lasted; after it, only the newer one decides.
+/// Checks that every cloud operation of a leader session was decided in that session or an earlier
+/// one. A deposed leader may finish work late, but must not make new decisions.
 #[derive(Clone, Copy, Debug)]
 pub struct OneSessionActs;
 
@@ -17,7 +17,7 @@ impl Invariant for OneSessionActs {
     }
 
     fn claim(&self) -> &'static str {
-        "what an older session does late was decided in it; a newer one decides alone"
+        "a deposed leader acts only on decisions made before its session ended"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,35 +30,37 @@ impl Invariant for OneSessionActs {
             let order = entry.idempotency_key.as_deref().unwrap_or_default();
             let machine = entry.instance_id.as_deref().unwrap_or_default();
             let since = match entry.effect {
-                Effect::Created => decided.purchases.get(order),
-                Effect::Terminated => decided.ends.get(order).or_else(|| decided.ends.get(machine)),
+                Effect::Created => decided.launches.get(order),
+                Effect::Terminated => {
+                    decided.terminations.get(order).or_else(|| decided.terminations.get(machine))
+                }
                 Effect::None => continue,
             };
             findings.checked(1);
             late += usize::from(session < newest);
-            let what = format!("session {session}: {:?} of order {order}", entry.effect);
+            let what = format!("session {session}: {:?} for launch request {order}", entry.effect);
             match since {
                 Some(since) => findings.expect(*since <= session, || {
                     format!("{what}, which was decided in session {since}")
                 }),
                 None if session < newest => findings.violated(format!(
-                    "{what} after session {newest} acted, and nobody decided it"
+                    "{what} after session {newest} acted, with no recorded decision"
                 )),
                 None => {}
             }
             newest = newest.max(session);
         }
-        findings.figure(format!("{} sessions, {late} late effects", decided.sessions));
+        findings.add_statistic(format!("{} sessions, {late} late effects", decided.sessions));
         findings
     }
 }
 
-/// In which session each instance's purchase and end were first decided. Every entry of the journal belongs to the
-/// session that was opened last before it.
+/// The session in which each instance's launch and termination were first decided. An event belongs
+/// to the most recently opened session.
 #[derive(Default)]
 struct Decisions<'a> {
-    purchases: BTreeMap<&'a str, u64>,
-    ends: BTreeMap<&'a str, u64>,
+    launches: BTreeMap<&'a str, u64>,
+    terminations: BTreeMap<&'a str, u64>,
     sessions: usize,
 }
 
@@ -75,12 +77,12 @@ impl<'a> Decisions<'a> {
                     decisions.sessions += 1;
                 }
                 "instance-requested" | "instance-adopted" => {
-                    decisions.purchases.entry(instance).or_insert(session);
+                    decisions.launches.entry(instance).or_insert(session);
                 }
                 "instance-terminating" | "instance-failed" | "orphan-found" => {
-                    decisions.ends.entry(instance).or_insert(session);
+                    decisions.terminations.entry(instance).or_insert(session);
                     if let Some(machine) = change("provider_ref") {
-                        decisions.ends.entry(&machine.after).or_insert(session);
+                        decisions.terminations.entry(&machine.after).or_insert(session);
                     }
                 }
                 _ => {}
@@ -94,13 +96,12 @@ impl<'a> Decisions<'a> {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{bought, event, given_back, opening, told},
+        evidence::samples::{event, evidence_from, launched, opening, terminated},
         record::Verdict::{Held, Unknown, Violated},
     };
 
-    /// Without it a leader that does not know of its end could go on spending beside its successor.
     #[test]
-    fn what_an_older_session_decides_after_its_end_is_found() {
+    fn deposed_session_acting_on_later_decision_is_a_violation() {
         let journal = vec![
             opening(1, 10),
             event(2, "instance/i1", "instance-requested", "too few"),
@@ -110,18 +111,18 @@ mod tests {
         ];
         let table = [
             (vec![], Unknown),
-            (vec![bought(1, 10, "i1"), bought(2, 20, "i2")], Held),
-            // Late, and of its own time.
-            (vec![bought(1, 20, "i2"), bought(2, 10, "i1")], Held),
-            // The newer session carries on what the older one began.
-            (vec![bought(1, 20, "i1")], Held),
-            (vec![bought(1, 10, "i2")], Violated),
-            (vec![bought(1, 20, "i2"), bought(2, 10, "i3")], Violated),
-            (vec![bought(1, 20, "i1"), given_back(2, 20, "i1")], Held),
-            (vec![bought(1, 10, "i1"), given_back(2, 10, "i1")], Violated),
+            (vec![launched(1, 10, "i1"), launched(2, 20, "i2")], Held),
+            // The older session acts late, but on a decision that it made itself.
+            (vec![launched(1, 20, "i2"), launched(2, 10, "i1")], Held),
+            // The newer session completes a launch that the older session decided on.
+            (vec![launched(1, 20, "i1")], Held),
+            (vec![launched(1, 10, "i2")], Violated),
+            (vec![launched(1, 20, "i2"), launched(2, 10, "i3")], Violated),
+            (vec![launched(1, 20, "i1"), terminated(2, 20, "i1")], Held),
+            (vec![launched(1, 10, "i1"), terminated(2, 10, "i1")], Violated),
         ];
         for (ledger, expected) in table {
-            let evidence = told(journal.clone(), ledger);
+            let evidence = evidence_from(journal.clone(), ledger);
             assert_eq!(
                 OneSessionActs.check(&evidence).verdict(),
                 expected,

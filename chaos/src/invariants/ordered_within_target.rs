@@ -5,21 +5,22 @@ use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// For how long a target that was lowered may still be bought for: whoever decides on orders looked a moment before.
+/// Grace period in which launches may still follow a previous, higher target, because the
+/// controller may have read slightly stale state.
 const LATE_MS: u64 = 10_000;
 
-/// No machine is ordered beyond a pool's target, counting what is ordered, boots or runs. A machine that replaces
-/// another counts with it as one.
+/// Checks that no instance is requested beyond a pool's target, counting requested, booting and
+/// running instances. An instance and its replacement count as one.
 #[derive(Clone, Copy, Debug)]
-pub struct OrderedWithinTarget;
+pub struct RequestedWithinTarget;
 
-impl Invariant for OrderedWithinTarget {
+impl Invariant for RequestedWithinTarget {
     fn name(&self) -> &'static str {
         "ordered-within-target"
     }
 
     fn claim(&self) -> &'static str {
-        "no machine is ordered beyond a pool's target"
+        "no instance is requested beyond a pool's target"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -27,41 +28,46 @@ impl Invariant for OrderedWithinTarget {
         if evidence.journals.is_empty() {
             return findings;
         }
-        if !evidence.has_whole_journal() {
-            findings.undecided("no journal goes back to the first event");
+        if !evidence.has_complete_event_log() {
+            findings.undecided("no event log still contains the first event");
             return findings;
         }
-        let mut books = Books::default();
+        let mut accounts = PoolAccounts::default();
         for event in evidence.journal() {
-            if let Some((pool, size, target)) = books.take(event) {
+            if let Some((pool, size, target)) = accounts.take(event) {
                 findings.checked(1);
                 findings.expect(size <= target, || {
-                    format!("{} makes {size} of pool {pool}, which wants {target}", event.subject)
+                    format!(
+                        "{} brings the size to {size} in pool {pool}, whose target is {target}",
+                        event.subject
+                    )
                 });
             }
         }
-        findings.figure(format!("orders of {} pools", books.pools.len()));
+        findings.add_statistic(format!("launch requests in {} pools", accounts.pools.len()));
         findings
     }
 }
 
-/// What the journal has told so far.
+/// Pool targets and live instances, reconstructed from the event log.
 #[derive(Default)]
-struct Books<'a> {
+struct PoolAccounts<'a> {
     pools: BTreeMap<&'a str, Targets>,
-    /// Instances that are ordered, boot or run, each with its pool and the machine that it replaces.
+    /// Maps each requested, booting or running instance to its pool and the instance that it
+    /// replaces.
     live: BTreeMap<&'a str, (&'a str, Option<&'a str>)>,
 }
 
-/// The present target of a pool, and earlier ones with the millisecond at which each ended.
+/// A pool's current target, and its previous targets with their end times in milliseconds.
 #[derive(Default)]
 struct Targets {
     present: u64,
     past: Vec<(u64, u64)>,
 }
 
-impl<'a> Books<'a> {
-    /// Answers, for an order that replaces nothing, its pool, how many that has with it, and how many it wants.
+impl<'a> PoolAccounts<'a> {
+    /// Applies one event. For a launch request that is not a replacement, returns the pool, its new
+    /// size and its allowed target.
     fn take(&mut self, event: &'a FleetEvent) -> Option<(&'a str, u64, u64)> {
         let change = |field: &str| event.changes.iter().find(|change| change.field == field);
         let after = |field: &str| change(field).map(|change| change.after.as_str());
@@ -105,7 +111,7 @@ impl<'a> Books<'a> {
         of_pool.filter(once).count() as u64
     }
 
-    /// The largest target that may still be bought for.
+    /// Returns the pool's largest target within the grace period before `at_ms`.
     fn wanted(&self, pool: &str, at_ms: u64) -> u64 {
         let Some(targets) = self.pools.get(pool) else { return 0 };
         let late = targets.past.iter().filter(|(_, ended_ms)| ended_ms + LATE_MS >= at_ms);
@@ -117,7 +123,7 @@ impl<'a> Books<'a> {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{changing, event, told},
+        evidence::samples::{changing, event, evidence_from},
         record::Verdict::{Held, Unknown, Violated},
     };
 
@@ -134,9 +140,8 @@ mod tests {
         event(at, &format!("instance/{id}"), "instance-terminating", "")
     }
 
-    /// Without it machines that are ordered and do not run yet could be ordered again and again.
     #[test]
-    fn orders_beyond_the_target_are_found() {
+    fn launch_request_beyond_pool_target_is_a_violation() {
         let late = |at: u64| FleetEvent { index: 4, ..order(at, "i2", "") };
         let table = [
             (vec![], Unknown),
@@ -153,8 +158,8 @@ mod tests {
             (vec![target(5, "1"), order(6, "i1", "")], Unknown),
         ];
         for (journal, expected) in table {
-            let evidence = told(journal, Vec::new());
-            assert_eq!(OrderedWithinTarget.check(&evidence).verdict(), expected, "{evidence:?}");
+            let evidence = evidence_from(journal, Vec::new());
+            assert_eq!(RequestedWithinTarget.check(&evidence).verdict(), expected, "{evidence:?}");
         }
     }
 }

@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// Whoever reads a register reads what was written last: reads and writes fit an order of single steps.
+/// Checks that the reads and writes of each register are linearizable.
 #[derive(Clone, Copy, Debug)]
 pub struct RegistersLinearizable;
 
@@ -14,7 +14,7 @@ impl Invariant for RegistersLinearizable {
     }
 
     fn claim(&self) -> &'static str {
-        "reads and writes of each register fit an order of single steps"
+        "reads and writes of each register are linearizable"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it a stale read could pass.
     #[test]
-    fn a_stale_read_is_found() {
+    fn stale_register_read_is_a_violation() {
         for (seen, expected) in [(2, Held), (1, Violated)] {
             let recorder = Recorder::default();
             let key = "pool/a".to_owned();

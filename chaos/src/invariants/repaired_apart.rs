@@ -5,20 +5,20 @@ use navarch_proto::api::FleetEvent;
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// What the ids of commands begin with that a provider carries out.
+/// ID prefix of restart commands, which the provider executes instead of the agent.
 const RESTART: &str = "restart-";
 
-/// One repair of a node is over before the next one begins, whoever leads.
+/// Checks that a node's repair finishes before its next repair starts, even across leader changes.
 #[derive(Clone, Copy, Debug)]
-pub struct RepairedApart;
+pub struct RepairsDoNotOverlap;
 
-impl Invariant for RepairedApart {
+impl Invariant for RepairsDoNotOverlap {
     fn name(&self) -> &'static str {
         "repaired-apart"
     }
 
     fn claim(&self) -> &'static str {
-        "no node is told to make a repair while it makes another"
+        "no node runs two repairs concurrently"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -37,21 +37,23 @@ impl Invariant for RepairedApart {
             }
             repairs += 1;
             let before = under_way.insert(&event.subject, command);
-            // The provider restarts a machine that is silent: nobody knows how far it came with what it was told before.
+            // A provider restart may follow an unfinished repair, because the progress of a silent
+            // node is unknown.
             let silent = command.starts_with(RESTART);
             let may_follow = |before: &str| silent && !before.starts_with(RESTART);
             findings.expect(before.is_none_or(may_follow), || {
                 let before = before.unwrap_or_default();
-                format!("{} was told {command} while it did {before}", event.subject)
+                format!("{} received {command} while {before} was still running", event.subject)
             });
         }
         findings.checked(repairs);
-        findings.figure(format!("{repairs} repairs"));
+        findings.add_statistic(format!("{repairs} repairs"));
         findings
     }
 }
 
-/// The id of the command that an event is about, if it is a repair: it begins with what it is.
+/// Returns the ID of the event's command if it is a repair. The ID's prefix identifies the repair
+/// type.
 fn repair(event: &FleetEvent) -> Option<&str> {
     let (id, _) = event.reason.strip_prefix("command ")?.split_once(' ')?;
     ["reset-gpu-", "reboot-", RESTART].iter().any(|start| id.starts_with(start)).then_some(id)
@@ -65,10 +67,9 @@ mod tests {
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it two leaders could have the same GPUs reset at once.
     #[test]
-    fn a_repair_within_another_is_found() {
-        let told = |index, kind, id: &str| {
+    fn overlapping_repairs_on_one_node_are_a_violation() {
+        let command_event = |index, kind, id: &str| {
             event(index, "node/n", kind, &format!("command {id} (run-diagnostic)"))
         };
         let table = [
@@ -80,14 +81,14 @@ mod tests {
         ];
         for (first, kind, second, expected) in table {
             let journal = vec![
-                told(1, "command-queued", first),
-                told(2, kind, first),
-                told(3, "command-queued", second),
+                command_event(1, "command-queued", first),
+                command_event(2, kind, first),
+                command_event(3, "command-queued", second),
             ];
             let journals = [("r1".to_owned(), journal)].into();
             let evidence = Evidence { journals, ..Evidence::default() };
             assert_eq!(
-                RepairedApart.check(&evidence).verdict(),
+                RepairsDoNotOverlap.check(&evidence).verdict(),
                 expected,
                 "{first} {kind} {second}"
             );

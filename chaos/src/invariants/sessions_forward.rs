@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// What a client is shown never grows older, whichever replicas it asks.
+/// Checks that each client's reads are monotonic, whichever replicas serve them.
 #[derive(Clone, Copy, Debug)]
 pub struct SessionsForward;
 
@@ -14,7 +14,7 @@ impl Invariant for SessionsForward {
     }
 
     fn claim(&self) -> &'static str {
-        "no client is shown an older state than before"
+        "no client reads an older state after a newer one"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -32,9 +32,8 @@ mod tests {
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it a client could be thrown back in time by a replica that lags.
     #[test]
-    fn an_older_answer_is_found() {
+    fn older_response_or_skipped_event_is_a_violation() {
         for (index, page, expected) in [(5, 8, Held), (4, 8, Violated), (5, 9, Violated)] {
             let recorder = Recorder::default();
             for index in [5, index] {

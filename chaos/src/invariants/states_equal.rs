@@ -4,7 +4,7 @@ use crate::{
     evidence::Evidence,
 };
 
-/// Replicas that have applied the same are the same.
+/// Checks that replicas at the same applied index have the same state.
 #[derive(Clone, Copy, Debug)]
 pub struct StatesEqual;
 
@@ -14,7 +14,7 @@ impl Invariant for StatesEqual {
     }
 
     fn claim(&self) -> &'static str {
-        "who applied the same is the same"
+        "replicas at the same applied index have the same state"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -30,9 +30,8 @@ mod tests {
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it replicas could drift apart, and the run pass.
     #[test]
-    fn a_diverged_replica_is_found() {
+    fn diverged_replica_state_is_a_violation() {
         for (hash, expected) in [("x", Held), ("y", Violated)] {
             let state = |replica: &str, hash: &str| AppliedState {
                 replica: replica.to_owned(),

@@ -3,7 +3,7 @@ use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// Time in the journal never goes back, whatever the clocks of replicas do.
+/// Checks that event timestamps never decrease, even if replica clocks jump.
 #[derive(Clone, Copy, Debug)]
 pub struct TimeForward;
 
@@ -13,7 +13,7 @@ impl Invariant for TimeForward {
     }
 
     fn claim(&self) -> &'static str {
-        "time in the journal never goes back"
+        "event timestamps never decrease"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -23,16 +23,19 @@ impl Invariant for TimeForward {
             for pair in events.windows(2) {
                 let [before, after] = [&pair[0], &pair[1]].map(time_ms);
                 findings.expect(before <= after, || {
-                    format!("{replica} tells event {} at {after} after {before}", pair[1].index)
+                    format!(
+                        "{replica} has event {} at {after}, before the previous event at {before}",
+                        pair[1].index
+                    )
                 });
             }
         }
-        findings.figure(format!("journals of {} replicas", evidence.journals.len()));
+        findings.add_statistic(format!("event logs of {} replicas", evidence.journals.len()));
         findings
     }
 }
 
-/// When an event happened, milliseconds since the Unix epoch.
+/// Returns the event's timestamp in milliseconds since the Unix epoch.
 fn time_ms(event: &FleetEvent) -> u64 {
     event.time.as_ref().map_or(0, to_unix_ms)
 }
@@ -41,17 +44,16 @@ fn time_ms(event: &FleetEvent) -> u64 {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{event, told},
+        evidence::samples::{event, evidence_from},
         record::Verdict::{Held, Violated},
     };
 
-    /// Without it a clock that jumps back could make deadlines pass twice.
     #[test]
-    fn time_that_goes_back_is_found() {
+    fn decreasing_event_timestamp_is_a_violation() {
         for (second, expected) in [(5, Held), (4, Violated)] {
             let mut events = vec![event(5, "fleet", "a", ""), event(second, "fleet", "b", "")];
             events[1].index = 6;
-            assert_eq!(TimeForward.check(&told(events, Vec::new())).verdict(), expected);
+            assert_eq!(TimeForward.check(&evidence_from(events, Vec::new())).verdict(), expected);
         }
     }
 }

@@ -1,7 +1,7 @@
 use super::Invariant;
 use crate::{checkers::Findings, evidence::Evidence};
 
-/// At no instant of the ledger a pool has more machines than its maximum.
+/// Checks that no pool exceeds its maximum size at any point in the cloud ledger.
 #[derive(Clone, Copy, Debug)]
 pub struct WithinMaximum;
 
@@ -11,7 +11,7 @@ impl Invariant for WithinMaximum {
     }
 
     fn claim(&self) -> &'static str {
-        "at no instant a pool has more machines than its maximum"
+        "a pool never has more instances than its maximum"
     }
 
     fn check(&self, evidence: &Evidence) -> Findings {
@@ -22,14 +22,14 @@ impl Invariant for WithinMaximum {
                 let live = entry.live_by_pool.get(pool).copied().unwrap_or(0);
                 findings.checked(1);
                 findings.expect(live <= *maximum, || {
-                    format!("{live} machines of {pool}, at most {maximum}: {entry:?}")
+                    format!("{live} instances in {pool} exceed the maximum of {maximum}: {entry:?}")
                 });
             }
         }
         let peak = |pool: &String| ledger.iter().filter_map(|one| one.live_by_pool.get(pool)).max();
         for (pool, maximum) in &evidence.maxima {
             let peak = peak(pool).copied().unwrap_or(0);
-            findings.figure(format!("{pool}: {peak} at once, at most {maximum}"));
+            findings.add_statistic(format!("{pool}: peak {peak}, maximum {maximum}"));
         }
         findings
     }
@@ -39,15 +39,14 @@ impl Invariant for WithinMaximum {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::{bought, told},
+        evidence::samples::{evidence_from, launched},
         record::Verdict::{Held, Unknown, Violated},
     };
 
-    /// Without it a pool could grow beyond its bound for a moment, and the bill with it.
     #[test]
-    fn a_moment_above_the_maximum_is_found() {
+    fn briefly_exceeding_pool_maximum_is_a_violation() {
         for (maximum, expected) in [(Some(1), Held), (Some(0), Violated), (None, Unknown)] {
-            let mut evidence = told(Vec::new(), vec![bought(1, 1, "i1")]);
+            let mut evidence = evidence_from(Vec::new(), vec![launched(1, 1, "i1")]);
             evidence.maxima =
                 maximum.map(|maximum| ("a".to_owned(), maximum)).into_iter().collect();
             assert_eq!(WithinMaximum.check(&evidence).verdict(), expected);

@@ -7,8 +7,8 @@ use serde::Serialize;
 use tonic::Code;
 
 use super::{
-    history::{History, Order},
-    scan::{self, Found},
+    history::{CommandRequest, History},
+    scan::{self, NodeVersion},
     writer::{NODES, ORDERS, REQUEST_PARAMETER},
 };
 use crate::{
@@ -21,13 +21,13 @@ use crate::{
     record::InvariantRecord,
 };
 
-/// Nodes whose commands are asked for at a time.
-const AT_A_TIME: usize = 16;
+/// Number of nodes whose commands are listed concurrently.
+const CONCURRENT_LISTS: usize = 16;
 
-/// Who scans, in the history.
+/// The client ID under which the final scans are recorded.
 const SCANNER: u32 = u32::MAX;
 
-/// What must hold of a group that clients have written to and that is quiet now.
+/// The invariants to check after the workload has stopped.
 const INVARIANTS: [&dyn Invariant; 9] = [
     &invariants::AcknowledgedKept,
     &invariants::AppliedOnce,
@@ -40,40 +40,41 @@ const INVARIANTS: [&dyn Invariant; 9] = [
     &invariants::TimeForward,
 ];
 
-/// What the check went through; what it found wrong is in the history.
+/// A summary of the final check. Violations are recorded in the history.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Checked {
-    /// Nodes that every replica has.
+    /// The number of nodes on the replica that has the fewest.
     pub nodes: usize,
-    /// Orders whose commands were counted.
+    /// The number of command requests that were checked for duplicates.
     pub orders: usize,
-    /// The index that all replicas have applied.
+    /// The log index that all replicas have applied.
     pub applied_index: u64,
-    /// The hash of their states there.
+    /// The state hash at that index.
     pub state_hash: String,
-    /// What was checked, and what it came to.
+    /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
 }
 
 impl Checked {
-    /// What `history` tells of violations beside what the invariants come to: whoever calls this tells that as well.
+    /// Returns the violations in `history` that the invariant records do not cover. The caller must
+    /// report both.
     pub fn beside(&self, history: &History) -> Vec<String> {
         let mut violations = history.violations();
-        let told = |violation: &String| {
+        let is_covered = |violation: &String| {
             self.invariants.iter().any(|record| violation.starts_with(&record.invariant))
         };
-        violations.retain(|violation| !told(violation));
+        violations.retain(|violation| !is_covered(violation));
         violations
     }
 }
 
-/// Checks every replica against `history`, and what `watches` were told: nothing acknowledged is missing, nothing
-/// was applied twice, nothing is there that nobody sent, all reads fit, and all replicas tell the same. What is
-/// wrong is noted in `history`. All replicas must serve, and all clients have stopped.
+/// Checks every replica and `watches` against `history` for lost, duplicate or unexpected writes,
+/// stale reads and diverged replicas. Violations are recorded in `history`. All replicas must be
+/// serving, and all clients must have stopped.
 ///
 /// # Errors
 ///
-/// If the check cannot be carried out.
+/// Fails if the evidence cannot be collected.
 pub async fn check(
     host: &Host,
     group: &impl Members,
@@ -85,13 +86,13 @@ pub async fn check(
     for index in 0..group.count() {
         nodes = nodes.min(scan_nodes(group.name(index), &group.client_of(index), recorder).await?);
     }
-    let orders = scan_orders(&group.client()?, history).await?;
+    let orders = scan_commands(&group.client()?, history).await?;
     let states = evidence::group::equal_states(host, group).await?;
     let (applied_index, state_hash) =
         states.first().map(|state| (state.index, state.hash.clone())).unwrap_or_default();
     let mut checks = INVARIANTS.to_vec();
     if !watches.is_empty() {
-        checks.push(&invariants::WatchWhole);
+        checks.push(&invariants::WatchComplete);
     }
     let evidence = Evidence {
         history: recorder.events(),
@@ -105,8 +106,8 @@ pub async fn check(
     Ok(Checked { nodes, orders, applied_index, state_hash, invariants: records })
 }
 
-/// Records what a replica has: the nodes that were registered once, as a set, and each register. Answers how many
-/// nodes it has.
+/// Records a final scan of one replica: its set of registered nodes and the value of each register.
+/// Returns the number of nodes.
 async fn scan_nodes(
     replica: &str,
     client: &Client,
@@ -126,25 +127,25 @@ async fn scan_nodes(
         let version = found.remove(&key).map(|found| found.version);
         call.ok(at_us, Some(Value::Register(version)), None);
     }
-    let times = |(node_id, found): (String, Found)| (node_id, found.incarnation);
+    let times = |(node_id, found): (String, NodeVersion)| (node_id, found.incarnation);
     scan.ok(at_us, Some(Value::Elements(found.into_iter().map(times).collect())), None);
     Ok(count)
 }
 
-/// When the history ends so far, and the nodes in it that are registers.
+/// Returns the history's last timestamp and the IDs of the nodes that are used as registers.
 fn registers(recorder: &Recorder) -> (u64, BTreeSet<String>) {
     let events = recorder.events();
     let calls = PastCall::all(&events);
     let node = |call: &PastCall<'_>| match call.operation {
-        // Registers of other kinds are no nodes; their names have blanks.
+        // Registers that are not nodes have a space in their names.
         Operation::Write { key, .. } if !key.contains(' ') => Some(key.clone()),
         _ => None,
     };
     (events.last().map_or(0, |event| event.at_us), calls.iter().filter_map(node).collect())
 }
 
-/// Records how many commands came of each order; answers how many orders there were.
-async fn scan_orders(client: &Client, history: &History) -> Result<usize, ChaosError> {
+/// Records how many commands each command request created, and returns the number of requests.
+async fn scan_commands(client: &Client, history: &History) -> Result<usize, ChaosError> {
     let (orders, recorder) = (history.orders(), history.recorder());
     let (at_us, _) = registers(recorder);
     let (set, replica) = (ORDERS.to_owned(), "the group".to_owned());
@@ -154,13 +155,13 @@ async fn scan_orders(client: &Client, history: &History) -> Result<usize, ChaosE
         let answer = client.call::<ListCommands>(request, &CallOptions::default()).await;
         let commands = match answer {
             Ok(answer) => answer.message.commands,
-            // A node that is lost has lost its commands: the scan says so of both.
+            // If the node is missing, its commands are too. The scans report both as lost.
             Err(CallError::Refused { code: Code::NotFound, .. }) => Vec::new(),
             Err(error) => return Err(ChaosError::call("list the commands of a node")(error)),
         };
         Ok::<_, ChaosError>(commands_of(order, &commands))
     });
-    let mut counted = stream::iter(counted).buffer_unordered(AT_A_TIME);
+    let mut counted = stream::iter(counted).buffer_unordered(CONCURRENT_LISTS);
     let mut elements = BTreeMap::new();
     while let Some(counted) = counted.next().await {
         let (elements_of, wrong) = counted?;
@@ -172,10 +173,10 @@ async fn scan_orders(client: &Client, history: &History) -> Result<usize, ChaosE
     Ok(orders.len())
 }
 
-/// How often each order's command stands among a node's commands, and whether it is another one than was
-/// acknowledged.
+/// Counts a node's commands by request ID. Also returns a violation if the stored command ID
+/// differs from the acknowledged one.
 fn commands_of(
-    order: &Order,
+    order: &CommandRequest,
     commands: &[api::CommandInfo],
 ) -> (BTreeMap<String, u64>, Option<String>) {
     let mut elements = BTreeMap::new();
@@ -183,13 +184,15 @@ fn commands_of(
     for command in commands {
         let Some(request) = command.parameters.get(REQUEST_PARAMETER) else { continue };
         *elements.entry(request.clone()).or_default() += 1;
-        let Order { request_id, command_ids, .. } = order;
+        let CommandRequest { request_id, command_ids, .. } = order;
         let acknowledged = command_ids.is_empty() || command_ids.contains(&command.command_id);
         if request == request_id && !acknowledged {
             let id = &command.command_id;
-            let told =
-                format!("order {request_id} is {id}, and was acknowledged as {command_ids:?}");
-            wrong = Some(format!("wrong answer: {told}"));
+            let detail = format!(
+                "request {request_id} created command {id}, but was acknowledged as \
+                     {command_ids:?}"
+            );
+            wrong = Some(format!("wrong response: {detail}"));
         }
     }
     (elements, wrong)
@@ -199,15 +202,14 @@ fn commands_of(
 mod tests {
     use super::*;
 
-    /// Without it a command that an agent would get twice could count as one, or one that nobody acknowledged pass.
     #[test]
-    fn orders_are_counted_by_their_request_id() {
+    fn commands_are_counted_by_request_id() {
         let command = |command_id: &str, request: &str| api::CommandInfo {
             command_id: command_id.to_owned(),
             parameters: [(REQUEST_PARAMETER.to_owned(), request.to_owned())].into(),
             ..Default::default()
         };
-        let order = |ids: &[&str]| Order {
+        let order = |ids: &[&str]| CommandRequest {
             node_id: "n".to_owned(),
             request_id: "q".to_owned(),
             command_ids: ids.iter().map(|&id| id.to_owned()).collect(),
@@ -218,6 +220,6 @@ mod tests {
         let once = ([("q".to_owned(), 1)].into(), None);
         assert_eq!(commands_of(&order(&["a"]), std::slice::from_ref(&a)), once);
         let (_, wrong) = commands_of(&order(&["a"]), &[b]);
-        assert!(wrong.unwrap().starts_with("wrong answer"));
+        assert!(wrong.unwrap().starts_with("wrong response"));
     }
 }

@@ -1,31 +1,31 @@
 use std::time::Duration;
 
-use super::{Checked, Follower, History, check};
+use super::{Checked, EventWatcher, History, check};
 use crate::{error::ChaosError, evidence, host::Host, members::Members, wait::until};
 
-/// How long the follower may take to be told all of the journal.
+/// Timeout for the event watcher to receive the whole event log.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Waits until the follower of the journal has been told all of it, and checks everything. All replicas must serve, and
-/// all clients have stopped.
+/// Waits until the event watcher has caught up, then runs the final check. All replicas must be
+/// serving, and all clients must have stopped.
 ///
 /// # Errors
 ///
-/// If the check cannot be carried out.
+/// Fails if the evidence cannot be collected.
 pub async fn conclude(
     host: &Host,
     group: &impl Members,
     history: &History,
-    follower: Follower,
+    follower: EventWatcher,
 ) -> Result<Checked, ChaosError> {
     let journal = evidence::group::journals(group).await?;
     let ends = journal.values().filter_map(|events| Some(events.last()?.index));
     let end = ends.max().unwrap_or(0);
-    let told = until(host, "the follower's last event", LIMIT, || {
+    let caught_up = until(host, "delivery of the last event to the watcher", LIMIT, || {
         let last = follower.last();
         std::future::ready(if last >= end { Ok(()) } else { Err(format!("{last} of {end}")) })
     });
-    if let Err(late) = told.await {
+    if let Err(late) = caught_up.await {
         history.violated(late.to_string());
     }
     check(host, group, history, vec![follower.stop().await]).await

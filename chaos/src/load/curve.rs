@@ -8,10 +8,10 @@ use crate::{
     report::{Spread, millis_of},
 };
 
-/// How long a slice is.
+/// Length of one time slice of the throughput curve.
 const SLICE: Duration = Duration::from_millis(100);
 
-/// Throughput and latency over time, in slices of a tenth of a second.
+/// Throughput and latency over time, in 100 ms slices.
 #[derive(Clone, Debug)]
 pub struct Curve {
     start: Instant,
@@ -25,26 +25,26 @@ struct Slice {
 }
 
 impl Curve {
-    /// An empty one, whose first slice begins at `start`.
+    /// Creates an empty curve whose first slice starts at `start`.
     pub fn new(start: Instant) -> Self {
         Self { start, slices: BTreeMap::new() }
     }
 
-    /// Adds what clients were told, who were at it from `from` until `until`: within that a slice without an
-    /// acknowledgement counts as one in which there was none, and not as one that nobody measured.
-    pub fn add(&mut self, told: &Acknowledged, (from, until): (Instant, Instant)) {
+    /// Adds the results of clients that ran from `from` to `until`. Slices in that range without
+    /// any acknowledgment count as zero throughput, not as missing data.
+    pub fn add(&mut self, results: &Acknowledged, (from, until): (Instant, Instant)) {
         for number in self.number(from)..=self.number(until) {
             self.slices.entry(number).or_default();
         }
-        for write in &told.writes {
+        for write in &results.writes {
             self.slices.entry(self.number(write.at)).or_default().took.push(write.took);
         }
-        for (at, _) in &told.failures {
+        for (at, _) in &results.failures {
             self.slices.entry(self.number(*at)).or_default().failed += 1;
         }
     }
 
-    /// The slices, in the order of time.
+    /// Returns one data point per slice, in time order.
     pub fn points(&self) -> Vec<LoadPoint> {
         let length_ms = millis_of(SLICE);
         let point = |(number, slice): (&u64, &Slice)| {
@@ -55,11 +55,13 @@ impl Curve {
         self.slices.iter().map(point).collect()
     }
 
-    /// How throughput fell at `fault` and when it was back; `None` if there was none to fall.
+    /// Measures the throughput drop and recovery after `fault`. Returns `None` if there was no
+    /// throughput before it.
     pub fn dip(&self, fault: Instant) -> Option<Dip> {
         let at = self.number(fault);
         let count = |slice: &Slice| slice.took.len() as u64;
-        // The slice of the fault belongs to neither side. Measured time before it reaches back to the first gap.
+        // The slice that contains the fault counts as neither before nor after it. Unmeasured
+        // slices are skipped.
         let before = (at.saturating_sub(BEFORE)..at).filter_map(|number| self.slices.get(&number));
         let before: Vec<_> = before.map(count).collect();
         let usual = before.iter().sum::<u64>() / (before.len() as u64).max(1);
@@ -69,7 +71,8 @@ impl Curve {
         let after = self.slices.range(at + 1..).map(|(number, slice)| (*number, count(slice)));
         let after: Vec<_> = after.collect();
         let lowest = after.iter().map(|(_, count)| *count).min().unwrap_or(0);
-        // Three slices in a row, so that one burst is not taken for the recovery.
+        // Recovery is averaged over three consecutive slices, so that a single burst does not
+        // count.
         let back = after.windows(3).find(|next| {
             next.iter().map(|(_, count)| count).sum::<u64>() * 10 >= 3 * usual * RECOVERED_TENTHS
         });
@@ -85,19 +88,19 @@ impl Curve {
     }
 }
 
-/// Slices before a fault that tell how much is usual.
+/// Number of slices before a fault that determine the baseline throughput.
 const BEFORE: u64 = 5;
 
-/// Throughput is back when it is at so many tenths of what is usual.
+/// Throughput counts as recovered at this many tenths of the baseline.
 const RECOVERED_TENTHS: u64 = 9;
 
-/// What became of throughput after a fault.
+/// The drop and recovery of throughput after a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dip {
-    /// The slice with the fewest acknowledgements, in percent of those before the fault.
+    /// The lowest throughput in any slice, as a percentage of the baseline.
     pub lowest_percent: u64,
-    /// From the fault until nine tenths of what was usual were acknowledged again; `None`: not while it was
-    /// looked at.
+    /// The time from the fault until throughput returned to 90% of the baseline, or `None` if it
+    /// did not during the measurement.
     pub recovered: Option<Duration>,
 }
 
@@ -106,24 +109,23 @@ mod tests {
     use super::*;
     use crate::{host::Host, load::Written};
 
-    fn told(start: Instant, per_slice: &[u64]) -> Acknowledged {
-        let mut told = Acknowledged::default();
+    fn results(start: Instant, per_slice: &[u64]) -> Acknowledged {
+        let mut results = Acknowledged::default();
         for (number, &count) in (0_u32..).zip(per_slice) {
             let at = start + SLICE * number + SLICE / 2;
             let took = Duration::from_millis(4);
-            told.writes.extend((0..count).map(|_| Written { at, took }));
+            results.writes.extend((0..count).map(|_| Written { at, took }));
         }
-        told
+        results
     }
 
-    /// Without it a time in which nobody was answered would be drawn as if nobody had asked.
     #[tokio::test]
-    async fn silence_is_a_slice_without_answers() {
+    async fn slice_without_responses_has_zero_throughput() {
         let start = Host::system().clock.now();
         let mut curve = Curve::new(start);
-        let mut told = told(start, &[3, 0, 1]);
-        told.failures.push((start + SLICE, "refused".to_owned()));
-        curve.add(&told, (start, start + SLICE * 3));
+        let mut results = results(start, &[3, 0, 1]);
+        results.failures.push((start + SLICE, "refused".to_owned()));
+        curve.add(&results, (start, start + SLICE * 3));
         let points = curve.points();
         let counts: Vec<_> =
             points.iter().map(|point| (point.acknowledged, point.failed)).collect();
@@ -132,13 +134,12 @@ mod tests {
         assert!((points[0].p50_ms - 4.0).abs() < 1e-9);
     }
 
-    /// Without it a burst right after an election could pass for a group that has recovered.
     #[tokio::test]
-    async fn recovery_is_three_slices_long() {
+    async fn throughput_recovery_requires_three_consecutive_slices() {
         let start = Host::system().clock.now();
         let mut curve = Curve::new(start);
         let counts = [10, 10, 10, 10, 10, 5, 0, 0, 12, 0, 4, 9, 9, 10];
-        curve.add(&told(start, &counts), (start, start + SLICE * 13));
+        curve.add(&results(start, &counts), (start, start + SLICE * 13));
         let fault = start + SLICE * 5 + SLICE / 2;
         let dip = curve.dip(fault).unwrap();
         assert_eq!(dip, Dip { lowest_percent: 0, recovered: Some(SLICE * 5 + SLICE / 2) });

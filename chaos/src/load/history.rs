@@ -9,74 +9,74 @@ use serde::Serialize;
 
 use crate::history::Recorder;
 
-/// Violations, and messages of failed calls, that are kept in words; further ones are counted.
-const MOST_WORDS: usize = 20;
+/// Maximum number of violation messages and failure messages to store. Further ones are only
+/// counted.
+const MAX_MESSAGES: usize = 20;
 
-/// What clients tried, what they were told, and what was wrong with it. Shared by all clients of a run.
+/// The calls, responses and violations of a run, shared by all of its clients.
 #[derive(Debug, Default)]
 pub struct History {
     record: Mutex<Record>,
     recorder: Recorder,
 }
 
-/// How much was done.
+/// Counts of the calls that a workload made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Counts {
-    /// Acknowledged writes, repeats not counted.
+    /// Acknowledged writes, excluding deliberate repeats.
     pub writes: u64,
-    /// Writes whose result is unknown or that were refused.
+    /// Writes that were rejected or have an unknown outcome.
     pub failed_writes: u64,
-    /// Acknowledged calls that repeated a write under its request id.
+    /// Acknowledged calls that repeated a write with the same request ID.
     pub repeats: u64,
-    /// Linearizable reads that were answered.
+    /// Successful linearizable reads.
     pub reads: u64,
-    /// Reads that were not, for lack of a leader or of the replica.
+    /// Reads that failed because there was no leader or the replica was down.
     pub failed_reads: u64,
 }
 
 #[derive(Debug, Default)]
 struct Record {
     counts: Counts,
-    /// Nodes whose registration was acknowledged, in that order.
+    /// Nodes whose registration was acknowledged, in order of acknowledgment.
     nodes: Vec<String>,
     /// Registers that were set at least once.
     registers: BTreeSet<String>,
-    orders: Vec<Order>,
-    /// When the youngest write that was acknowledged had begun.
+    orders: Vec<CommandRequest>,
+    /// The start time of the most recent acknowledged write.
     youngest: Option<Instant>,
     violations: Vec<String>,
     further_violations: u64,
     failures: Vec<String>,
 }
 
-/// A command that was sent more than once under one request id.
+/// A command request that was sent several times with the same request ID.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Order {
-    /// The node that it is for, which gets no other.
+pub(super) struct CommandRequest {
+    /// The target node, which receives no other command.
     pub(super) node_id: String,
-    /// The request id.
     pub(super) request_id: String,
-    /// The ids under which it was acknowledged: one, if all is well.
+    /// The command IDs in the responses. There should be exactly one.
     pub(super) command_ids: BTreeSet<String>,
 }
 
 impl History {
-    /// Where every call is taken down.
+    /// Returns the recorder that stores every call.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
 
-    /// What was counted so far.
+    /// Returns the current call counts.
     pub fn counts(&self) -> Counts {
         self.lock().counts
     }
 
-    /// When the youngest write that was acknowledged had begun.
-    pub fn youngest_write(&self) -> Option<Instant> {
+    /// Returns the start time of the most recent acknowledged write.
+    pub fn latest_write(&self) -> Option<Instant> {
         self.lock().youngest
     }
 
-    /// What was found wrong, in words.
+    /// Returns the violation messages.
     pub fn violations(&self) -> Vec<String> {
         let record = self.lock();
         let mut violations = record.violations.clone();
@@ -86,29 +86,29 @@ impl History {
         violations
     }
 
-    /// Why writes failed, in words.
+    /// Returns the error messages of failed writes.
     pub fn failures(&self) -> Vec<String> {
         self.lock().failures.clone()
     }
 
-    /// Notes something that must not be.
+    /// Records a violation.
     pub(super) fn violated(&self, what: String) {
         let mut record = self.lock();
-        if record.violations.len() < MOST_WORDS {
+        if record.violations.len() < MAX_MESSAGES {
             record.violations.push(what);
         } else {
             record.further_violations += 1;
         }
     }
 
-    /// Notes that a node's registration was acknowledged.
+    /// Records an acknowledged node registration.
     pub(super) fn has_node(&self, node_id: String, begun: Instant) {
         let mut record = self.lock();
         record.wrote(begun);
         record.nodes.push(node_id);
     }
 
-    /// Notes that setting a register was acknowledged.
+    /// Records an acknowledged register write.
     pub(super) fn has_register(&self, register: &str, begun: Instant) {
         let mut record = self.lock();
         record.wrote(begun);
@@ -117,8 +117,8 @@ impl History {
         }
     }
 
-    /// Notes an order and how often it was acknowledged.
-    pub(super) fn ordered(&self, order: Order, acknowledged: u64, begun: Instant) {
+    /// Records a command request and the number of times that it was acknowledged.
+    pub(super) fn ordered(&self, order: CommandRequest, acknowledged: u64, begun: Instant) {
         let mut record = self.lock();
         if acknowledged > 0 {
             record.wrote(begun);
@@ -127,16 +127,16 @@ impl History {
         record.orders.push(order);
     }
 
-    /// Notes a write that failed.
+    /// Records a failed write.
     pub(super) fn failed_write(&self, why: String) {
         let mut record = self.lock();
         record.counts.failed_writes += 1;
-        if record.failures.len() < MOST_WORDS {
+        if record.failures.len() < MAX_MESSAGES {
             record.failures.push(why);
         }
     }
 
-    /// Notes a read, and whether it was answered.
+    /// Records a read and whether it succeeded.
     pub(super) fn read(&self, answered: bool) {
         let counts = &mut self.lock().counts;
         if answered {
@@ -146,7 +146,7 @@ impl History {
         }
     }
 
-    /// A node whose registration was acknowledged: the newest, or any.
+    /// Returns the newest acknowledged node if `newest` is set, or else a random one.
     pub(super) fn some_node(&self, newest: bool) -> Option<String> {
         let record = self.lock();
         let any = match record.nodes.len() {
@@ -157,13 +157,13 @@ impl History {
         record.nodes.get(any).cloned()
     }
 
-    /// A register that was set at least once.
+    /// Returns a random register that was written at least once.
     pub(super) fn some_register(&self) -> Option<String> {
         self.lock().registers.iter().choose(&mut rand::rng()).cloned()
     }
 
-    /// All orders.
-    pub(super) fn orders(&self) -> Vec<Order> {
+    /// Returns all recorded command requests.
+    pub(super) fn orders(&self) -> Vec<CommandRequest> {
         self.lock().orders.clone()
     }
 

@@ -5,26 +5,26 @@ use navarch_proto::api;
 
 use crate::error::ChaosError;
 
-/// Limit of one call.
+/// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(25);
-/// Events of one page.
+/// Number of events to request per page.
 const PAGE: u32 = 1_000;
 
-/// The journal after the event `since`, to its end.
+/// Reads all events after index `since`.
 ///
 /// # Errors
 ///
-/// If it cannot be read, or has lost events that come after `since`.
+/// Fails if the event log cannot be read or some of those events were pruned.
 pub async fn journal(client: &Client, since: u64) -> Result<Vec<api::FleetEvent>, ChaosError> {
     let mut events: Vec<api::FleetEvent> = Vec::new();
     loop {
         let since = events.last().map_or(since, |event| event.index);
         let request = api::ListEventsRequest { since, limit: PAGE, ..Default::default() };
         let answer = client.call::<ListEvents>(request, &CallOptions::within(LIMIT)).await;
-        let page = answer.map_err(ChaosError::call("read the journal"))?.message;
+        let page = answer.map_err(ChaosError::call("read the event log"))?.message;
         if page.first_index > since + 1 && since > 0 {
-            let problem = format!("events before {} are no longer kept", page.first_index);
-            return Err(ChaosError::Tool { program: "the journal".to_owned(), problem });
+            let problem = format!("events before {} were pruned", page.first_index);
+            return Err(ChaosError::Tool { program: "the event log".to_owned(), problem });
         }
         if page.events.is_empty() {
             return Ok(events);

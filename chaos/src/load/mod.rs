@@ -1,32 +1,32 @@
-//! Clients that write and read while things go wrong, and the check of what they were told.
+//! Client workloads that run during faults, and checks of their results.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`Workload`] (`workload`) | all clients of a run, started and stopped |
-//! | `writer` | registers nodes, counts registers up, orders diagnostics and repeats each order under its request id |
-//! | `reader` | reads from one replica what was acknowledged before |
-//! | [`registers`] | registers that several clients set and read at once |
-//! | [`History`] (`history`) | what was tried and what was acknowledged |
-//! | [`Scribe`] (`scribe`) | takes a client's calls down |
-//! | [`check`](fn@check) (`check`, `scan`) | the records of every replica against the history, at the end |
-//! | [`conclude`](fn@conclude) (`conclude`) | the same, once a follower of the journal was told all of it |
-//! | [`Follower`] (`follower`) | a watch of the journal that is resumed whenever it breaks |
-//! | [`Stream`] (`stream`) | clients that write as fast as they are answered, for measuring gaps |
-//! | [`Curve`] (`curve`) | what clients saw, slice by slice |
-//! | [`Updates`] (`updates`) | clients that change what exists, for measuring latencies with a fleet of one size |
-//! | [`journal`](fn@journal) (`journal`) | all fleet events since one of them |
-//! | [`Snapshots`] (`snapshots`) | when replicas write snapshots |
+//! | [`Workload`] (`workload`) | starts and stops all clients of a run |
+//! | `writer` | registers nodes, increments registers, and issues diagnostic commands with retries under the same request ID |
+//! | `reader` | reads previously acknowledged writes from one replica |
+//! | [`registers`] | registers that several clients read and write concurrently |
+//! | [`History`] (`history`) | attempted and acknowledged calls |
+//! | [`ClientRecorder`] (`client_recorder`) | records one client's calls |
+//! | [`check`](fn@check) (`check`, `scan`) | compares every replica's final state with the history |
+//! | [`conclude`](fn@conclude) (`conclude`) | runs that check after the event watcher has caught up |
+//! | [`EventWatcher`] (`event_watcher`) | an event log watch that reconnects automatically |
+//! | [`Stream`] (`stream`) | closed-loop writers, for measuring downtime |
+//! | [`Curve`] (`curve`) | throughput and latency over time |
+//! | [`Updates`] (`updates`) | clients that update existing objects, for measuring latency at a fixed fleet size |
+//! | [`journal`](fn@journal) (`journal`) | reads all events after a given index |
+//! | [`Snapshots`] (`snapshots`) | detects when replicas write snapshots |
 
 mod check;
+mod client_recorder;
 mod conclude;
 mod curve;
-mod follower;
+mod event_watcher;
 mod history;
 mod journal;
 mod reader;
 pub mod registers;
 mod scan;
-mod scribe;
 mod snapshots;
 mod stream;
 mod updates;
@@ -34,12 +34,12 @@ mod workload;
 mod writer;
 
 pub use check::{Checked, check};
+pub use client_recorder::ClientRecorder;
 pub use conclude::conclude;
 pub use curve::{Curve, Dip};
-pub use follower::Follower;
+pub use event_watcher::EventWatcher;
 pub use history::{Counts, History};
 pub use journal::journal;
-pub use scribe::Scribe;
 pub use snapshots::{Snapshots, Span};
 pub use stream::{Acknowledged, Stream, Write, Written};
 pub use updates::{Update, Updates};

@@ -8,40 +8,41 @@ use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
-use super::{Scribe, history::History, writer::VERSION_LABEL};
+use super::{ClientRecorder, history::History, writer::VERSION_LABEL};
 use crate::{
     history::{Operation, Value},
     host::Host,
 };
 
-/// Limit of a read: the replica may be down.
+/// Timeout for a read. It is short because the replica may be down.
 const LIMIT: Duration = Duration::from_secs(2);
-/// Every so many reads, a multiple of three, one is of the journal.
+/// One in this many reads fetches the event log. Must be a multiple of three.
 const PAGE_EVERY: u64 = 60;
-/// Events of a page.
+/// Number of events to request per page.
 const PAGE: u32 = 1_000;
 
-/// One client that reads from one replica what was acknowledged before it asked.
+/// A client that reads previously acknowledged writes from one replica.
 pub(super) struct Reader {
     pub(super) host: Host,
     pub(super) client: Client,
     pub(super) replica: String,
     pub(super) history: Arc<History>,
-    pub(super) scribe: Scribe,
-    /// Between two reads.
+    pub(super) recorder: ClientRecorder,
+    /// The delay between reads.
     pub(super) pause: Duration,
 }
 
 impl Reader {
-    /// Reads until `stop`: in turns the newest node, any node, and a register, and now and then a page of the journal.
+    /// Reads the newest node, a random node and a register in turn, and occasionally the event log,
+    /// until `stop` is canceled.
     pub(super) async fn run(self, stop: CancellationToken) {
-        let mut told = 0;
+        let mut last_index = 0;
         for turn in 0_u64.. {
             if stop.is_cancelled() {
                 return;
             }
             match turn % 3 {
-                0 if turn % PAGE_EVERY == 0 => told = self.read_journal(told).await,
+                0 if turn % PAGE_EVERY == 0 => last_index = self.read_journal(last_index).await,
                 2 => {
                     if let Some(register) = self.history.some_register() {
                         self.read_register(register).await;
@@ -57,45 +58,50 @@ impl Reader {
         }
     }
 
-    /// Reads a register; the history tells in the end whether it was the newest version.
+    /// Reads a register and records the result for the final linearizability check.
     async fn read_register(&self, key: String) {
-        let call = self.scribe.asks(Operation::Read { key: key.clone() });
-        let told = self.ask(&key).await;
-        self.history.read(told.is_ok());
-        let told = told.as_ref().map(|(version, index)| (Some(Value::Register(*version)), *index));
-        self.scribe.is_told(call, told);
+        let call = self.recorder.record_request(Operation::Read { key: key.clone() });
+        let result = self.get_version(&key).await;
+        self.history.read(result.is_ok());
+        let result =
+            result.as_ref().map(|(version, index)| (Some(Value::Register(*version)), *index));
+        self.recorder.record_response(call, result);
     }
 
-    /// Reads a node whose registration was acknowledged before.
+    /// Reads an acknowledged node, and records a violation if the replica does not have it.
     async fn read_node(&self, node_id: &str) {
-        let told = self.ask(node_id).await;
-        self.history.read(told.is_ok());
-        if let Ok((None, _)) = told {
+        let result = self.get_version(node_id).await;
+        self.history.read(result.is_ok());
+        if let Ok((None, _)) = result {
             let replica = &self.replica;
             self.history.violated(format!(
-                "stale read: {replica} knows no {node_id}, which was acknowledged before the read began"
+                "stale read: {replica} does not have {node_id}, which was acknowledged before \
+                 the read started"
             ));
         }
     }
 
-    /// Reads what the journal tells after the event `since`; answers the last event that it told.
+    /// Reads a page of events after index `since`, and returns the last index received.
     async fn read_journal(&self, since: u64) -> u64 {
-        let call = self.scribe.asks(Operation::ReadJournal { since });
+        let call = self.recorder.record_request(Operation::ReadJournal { since });
         let request = api::ListEventsRequest { since, limit: PAGE, ..Default::default() };
-        let told = self.client.call::<ListEvents>(request, &CallOptions::within(LIMIT)).await;
-        self.history.read(told.is_ok());
-        let told = told.as_ref().map(|answer| {
+        let result = self.client.call::<ListEvents>(request, &CallOptions::within(LIMIT)).await;
+        self.history.read(result.is_ok());
+        let result = result.as_ref().map(|answer| {
             let indices = answer.message.events.iter().map(|event| event.index);
             (indices.collect::<Vec<_>>(), answer.applied_index)
         });
-        let last = told.as_ref().ok().and_then(|(indices, _)| indices.last().copied());
-        self.scribe
-            .is_told(call, told.map(|(indices, index)| (Some(Value::Journal(indices)), index)));
+        let last = result.as_ref().ok().and_then(|(indices, _)| indices.last().copied());
+        self.recorder.record_response(
+            call,
+            result.map(|(indices, index)| (Some(Value::Journal(indices)), index)),
+        );
         last.unwrap_or(since)
     }
 
-    /// The version of a node, none if there is none, and the index that the answer reflects.
-    async fn ask(&self, node_id: &str) -> Result<(Option<u64>, Option<u64>), CallError> {
+    /// Returns the node's version, or `None` if it does not exist, and the log index of the
+    /// response.
+    async fn get_version(&self, node_id: &str) -> Result<(Option<u64>, Option<u64>), CallError> {
         let request = api::GetNodeRequest { node_id: node_id.to_owned() };
         match self.client.call::<GetNode>(request, &CallOptions::within(LIMIT)).await {
             Ok(answer) => Ok((version_of(answer.message.node.as_ref()), answer.applied_index)),
@@ -105,7 +111,7 @@ impl Reader {
     }
 }
 
-/// The version of a node; none if it has no label of ours.
+/// Returns the value of the node's version label, if it has one.
 pub(super) fn version_of(node: Option<&api::NodeInfo>) -> Option<u64> {
     node?.metadata.as_ref()?.labels.get(VERSION_LABEL)?.parse().ok()
 }

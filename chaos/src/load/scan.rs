@@ -6,20 +6,21 @@ use navarch_proto::api;
 use super::reader::version_of;
 use crate::error::ChaosError;
 
-/// Nodes asked for at once.
+/// Number of nodes to request per page.
 const PAGE: u32 = 5_000;
 
-/// What a replica has of a node.
+/// A test node's state on one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Found {
-    /// The version in its label.
+pub(super) struct NodeVersion {
+    /// The value of the node's version label.
     pub(super) version: u64,
-    /// How many registrations took effect.
+    /// The number of registrations that took effect.
     pub(super) incarnation: u64,
 }
 
-/// All nodes of `client`'s replica that this crate registered, by linearizable reads.
-pub(super) async fn nodes(client: &Client) -> Result<BTreeMap<String, Found>, ChaosError> {
+/// Lists the workload's nodes on the replica that `client` is connected to, using linearizable
+/// reads.
+pub(super) async fn nodes(client: &Client) -> Result<BTreeMap<String, NodeVersion>, ChaosError> {
     let (mut found, mut page_token) = (BTreeMap::new(), String::new());
     loop {
         let request = api::ListNodesRequest { page_size: PAGE, page_token, ..Default::default() };
@@ -27,7 +28,7 @@ pub(super) async fn nodes(client: &Client) -> Result<BTreeMap<String, Found>, Ch
         let page = answer.map_err(ChaosError::call("list all nodes"))?.message;
         for node in page.nodes {
             if let Some(version) = version_of(Some(&node)) {
-                found.insert(node.node_id, Found { version, incarnation: node.incarnation });
+                found.insert(node.node_id, NodeVersion { version, incarnation: node.incarnation });
             }
         }
         page_token = page.next_page_token;

@@ -13,10 +13,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{host::Host, proc::Group};
 
-/// Between two looks at the directories: short beside the half second that a large snapshot takes.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Interval between polls of the snapshot directories. Much shorter than the half second that a
+/// large snapshot takes.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Watches from outside when replicas write snapshots: while one is written, its file has a temporary name.
+/// Detects when replicas write snapshots, by polling for the temporary file that exists during the
+/// write.
 pub struct Snapshots {
     spans: Arc<Mutex<Vec<Span>>>,
     finished: Arc<AtomicUsize>,
@@ -24,17 +26,17 @@ pub struct Snapshots {
     tasks: Vec<TaskHandle>,
 }
 
-/// A snapshot was being written.
+/// The period in which a replica was writing a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
-    /// When it was first seen.
+    /// When the temporary file was first seen.
     pub since: Instant,
-    /// When it was last seen.
+    /// When the temporary file was last seen.
     pub until: Instant,
 }
 
 impl Snapshots {
-    /// Watches all replicas of `group`.
+    /// Starts watching the snapshot directories of all replicas in `group`.
     pub fn watch(host: &Host, group: &Group) -> Self {
         let (spans, finished) = (Arc::<Mutex<Vec<Span>>>::default(), Arc::<AtomicUsize>::default());
         let stop = CancellationToken::new();
@@ -50,12 +52,12 @@ impl Snapshots {
         Self { spans, finished, stop, tasks }
     }
 
-    /// Snapshots seen to begin and to end.
+    /// Returns the number of snapshots that were seen to start and finish.
     pub fn finished(&self) -> usize {
         self.finished.load(Ordering::Relaxed)
     }
 
-    /// Ends the watch; all that was seen.
+    /// Stops watching and returns the observed snapshot periods.
     pub async fn stop(self) -> Vec<Span> {
         self.stop.cancel();
         for task in self.tasks {
@@ -71,7 +73,7 @@ async fn follow(
     spans: Arc<Mutex<Vec<Span>>>,
     finished: Arc<AtomicUsize>,
 ) {
-    // Where this replica's present snapshot stands in the list.
+    // This is the index in `spans` of the snapshot that the replica is currently writing.
     let mut present = None;
     loop {
         let before = present;
@@ -79,11 +81,11 @@ async fn follow(
         if before.is_some() && present.is_none() {
             finished.fetch_add(1, Ordering::Relaxed);
         }
-        host.clock.sleep(LOOK_EVERY).await;
+        host.clock.sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Notes that a snapshot, the one at `present` or a new one, is being written: where it stands.
+/// Extends the span at `present` to `now`, or starts a new span. Returns the span's index.
 fn note(spans: &Mutex<Vec<Span>>, present: Option<usize>, now: Instant) -> usize {
     let mut spans = spans.lock().unwrap_or_else(PoisonError::into_inner);
     let at = present.unwrap_or_else(|| {

@@ -15,53 +15,53 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{error::ChaosError, host::Host, proc::Group};
 
-/// Limit of a write.
+/// Timeout for a write.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// Makes one write under a key that nobody else has, and waits until it is acknowledged; or says why it failed.
+/// A function that writes a unique key and resolves when the write is acknowledged or has failed.
 pub type Write = Arc<dyn Fn(String) -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// Clients that write as fast as they are answered.
+/// Closed-loop writers, each of which sends its next write as soon as the previous one completes.
 pub struct Stream {
     host: Host,
     write: Write,
-    /// What all ids of this stream begin with.
+    /// The prefix of all keys that this stream writes.
     run: String,
     shared: Arc<Shared>,
     stop: CancellationToken,
     tasks: Vec<TaskHandle>,
 }
 
-/// What the clients of a stream were told since it was last asked.
+/// The write results that a stream collected since they were last taken.
 #[derive(Clone, Debug, Default)]
 pub struct Acknowledged {
-    /// Every write that was acknowledged, in the order of its answer.
+    /// The acknowledged writes, in order of acknowledgment.
     pub writes: Vec<Written>,
-    /// When and why writes failed.
+    /// The time and error message of each failed write.
     pub failures: Vec<(Instant, String)>,
 }
 
-/// A write that was acknowledged.
+/// An acknowledged write.
 #[derive(Clone, Copy, Debug)]
 pub struct Written {
-    /// When.
+    /// When the write was acknowledged.
     pub at: Instant,
-    /// How long that took.
+    /// The latency of the write.
     pub took: Duration,
 }
 
 #[derive(Default)]
 struct Shared {
-    told: Mutex<Acknowledged>,
+    results: Mutex<Acknowledged>,
     next: AtomicU64,
 }
 
 impl Stream {
-    /// Starts `clients` of them, each a loop on one balancing client.
+    /// Starts `clients` writers that share one load-balancing client.
     ///
     /// # Errors
     ///
-    /// Never for a group of ours.
+    /// Fails if a replica address is invalid.
     pub fn start(host: &Host, group: &Group, clients: usize) -> Result<Self, ChaosError> {
         let client = group.client()?;
         let write = move |key: String| -> BoxFuture<'static, _> {
@@ -71,7 +71,7 @@ impl Stream {
         Ok(Self::of(host, clients, Arc::new(write)))
     }
 
-    /// Starts `clients` of them, each of which writes by `write`.
+    /// Starts `clients` writers that each call `write` in a loop.
     pub fn of(host: &Host, clients: usize, write: Write) -> Self {
         let (stop, shared) = (CancellationToken::new(), Arc::<Shared>::default());
         let run = format!("{:x}-{:x}", host.clock.wall_ms(), process::id());
@@ -84,10 +84,10 @@ impl Stream {
                     let begun = host.clock.now();
                     let result = write(key).await;
                     let at = host.clock.now();
-                    let mut told = shared.lock();
+                    let mut results = shared.lock();
                     match result {
-                        Ok(()) => told.writes.push(Written { at, took: at.since(begun) }),
-                        Err(error) => told.failures.push((at, error)),
+                        Ok(()) => results.writes.push(Written { at, took: at.since(begun) }),
+                        Err(error) => results.failures.push((at, error)),
                     }
                 }
             }
@@ -96,11 +96,11 @@ impl Stream {
         Self { host: host.clone(), write, run, shared, stop, tasks }
     }
 
-    /// How long one further write takes from now until it is acknowledged.
+    /// Sends one additional write and returns its latency.
     ///
     /// # Errors
     ///
-    /// If it fails.
+    /// Fails if the write fails.
     pub async fn probe(&self) -> Result<Duration, ChaosError> {
         let begun = self.host.clock.now();
         let key = format!("{}-{}", self.run, self.shared.next.fetch_add(1, Ordering::Relaxed));
@@ -109,12 +109,12 @@ impl Stream {
         Ok(self.host.clock.now().since(begun))
     }
 
-    /// What the clients were told since this was last asked.
+    /// Returns and clears the results collected so far.
     pub fn take(&self) -> Acknowledged {
         std::mem::take(&mut *self.shared.lock())
     }
 
-    /// Lets every client finish its call.
+    /// Waits for in-flight writes to finish and returns the remaining results.
     pub async fn stop(mut self) -> Acknowledged {
         self.stop.cancel();
         for task in std::mem::take(&mut self.tasks) {
@@ -132,18 +132,18 @@ impl Drop for Stream {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Acknowledged> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        self.results.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Acknowledged {
-    /// The longest time between two acknowledgements that follow each other.
+    /// Returns the longest interval between consecutive acknowledgments.
     pub fn longest_gap(&self) -> Duration {
         let gaps = self.writes.windows(2).map(|pair| pair[1].at.since(pair[0].at));
         gaps.max().unwrap_or_default()
     }
 
-    /// Adds what clients were told later.
+    /// Appends results that were collected later.
     pub fn extend(&mut self, later: Self) {
         self.writes.extend(later.writes);
         self.failures.extend(later.failures);
@@ -161,15 +161,14 @@ async fn register(client: &Client, node_id: String) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    /// Without it a pause that every client felt could hide among their answers.
     #[tokio::test]
-    async fn the_longest_gap_is_found() {
+    async fn longest_gap_is_largest_interval_between_acknowledgments() {
         let start = Host::system().clock.now();
         let took = Duration::from_millis(1);
         let writes =
             [0, 5, 90, 95].map(|ms| Written { at: start + Duration::from_millis(ms), took });
-        let told = Acknowledged { writes: writes.into(), failures: Vec::new() };
-        assert_eq!(told.longest_gap(), Duration::from_millis(85));
+        let results = Acknowledged { writes: writes.into(), failures: Vec::new() };
+        assert_eq!(results.longest_gap(), Duration::from_millis(85));
         assert_eq!(Acknowledged::default().longest_gap(), Duration::ZERO);
     }
 }

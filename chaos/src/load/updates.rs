@@ -10,76 +10,77 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{error::ChaosError, host::Host, proc::Group};
 
-/// Limit of a write.
+/// Timeout for a write.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// Clients each of which registers the same node again as soon as it is answered: writes that leave the fleet as
-/// large as it is.
+/// Closed-loop clients that each re-register one node repeatedly, so that the fleet size stays
+/// constant.
 pub struct Updates {
-    told: Arc<Mutex<Told>>,
+    results: Arc<Mutex<UpdateResults>>,
     stop: CancellationToken,
     tasks: Vec<TaskHandle>,
 }
 
-/// A write that was acknowledged.
+/// An acknowledged write.
 #[derive(Clone, Copy, Debug)]
 pub struct Update {
-    /// When it was called for.
+    /// When the write was sent.
     pub begun: Instant,
-    /// When it was acknowledged.
+    /// When the write was acknowledged.
     pub ended: Instant,
 }
 
 #[derive(Default)]
-struct Told {
+struct UpdateResults {
     updates: Vec<Update>,
     failure: Option<String>,
 }
 
 impl Updates {
-    /// Starts `clients` of them on one balancing client.
+    /// Starts `clients` writers that share one load-balancing client.
     ///
     /// # Errors
     ///
-    /// Never for a group of ours.
+    /// Fails if a replica address is invalid.
     pub fn start(host: &Host, group: &Group, clients: usize) -> Result<Self, ChaosError> {
-        let (stop, told) = (CancellationToken::new(), Arc::<Mutex<Told>>::default());
+        let (stop, results) = (CancellationToken::new(), Arc::<Mutex<UpdateResults>>::default());
         let client = group.client()?;
         let tasks = (0..clients).map(|number| {
             let (host, stop) = (host.clone(), stop.clone());
-            let (client, told) = (client.clone(), Arc::clone(&told));
+            let (client, results) = (client.clone(), Arc::clone(&results));
             async move {
                 while !stop.is_cancelled() {
                     let begun = host.clock.now();
                     let outcome = register(&client, number).await;
                     let ended = host.clock.now();
-                    let mut told = told.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
                     match outcome {
-                        Ok(()) => told.updates.push(Update { begun, ended }),
+                        Ok(()) => results.updates.push(Update { begun, ended }),
                         Err(error) => {
-                            told.failure.get_or_insert(error);
+                            results.failure.get_or_insert(error);
                         }
                     }
                 }
             }
         });
         let tasks: Vec<_> = tasks.map(|task| host.spawner.spawn("updates", task)).collect();
-        Ok(Self { told, stop, tasks })
+        Ok(Self { results, stop, tasks })
     }
 
-    /// Ends them; every write that was acknowledged.
+    /// Stops the writers and returns all acknowledged writes.
     ///
     /// # Errors
     ///
-    /// If a write failed.
+    /// Fails if any write failed.
     pub async fn stop(self) -> Result<Vec<Update>, ChaosError> {
         self.stop.cancel();
         for task in self.tasks {
             task.join().await;
         }
-        let told = std::mem::take(&mut *self.told.lock().unwrap_or_else(PoisonError::into_inner));
-        match told.failure {
-            None => Ok(told.updates),
+        let results =
+            std::mem::take(&mut *self.results.lock().unwrap_or_else(PoisonError::into_inner));
+        match results.failure {
+            None => Ok(results.updates),
             Some(problem) => Err(ChaosError::Tool { program: "a writer".to_owned(), problem }),
         }
     }

@@ -3,24 +3,25 @@ use std::{sync::Arc, time::Duration};
 use navarch_host::TaskHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::{Scribe, history::History, reader::Reader, writer::Writer};
+use super::{ClientRecorder, history::History, reader::Reader, writer::Writer};
 use crate::{error::ChaosError, history::Stopwatch, host::Host, members::Members};
 
-/// How much is asked of a group.
+/// The size and rate of a workload.
 #[derive(Clone, Copy, Debug)]
 pub struct WorkloadOptions {
-    /// Clients that write.
+    /// The number of writing clients.
     pub writers: usize,
-    /// Between two writes of a client.
+    /// The delay between one client's writes.
     pub write_pause: Duration,
-    /// Of ten writes so many register a new node, which never beats; at most nine.
+    /// How many of every ten writes register a new node, at most nine. These nodes never send
+    /// heartbeats.
     pub new_nodes: u64,
-    /// Between two reads of the client of each replica.
+    /// The delay between the reads sent to each replica.
     pub read_pause: Duration,
 }
 
 impl Default for WorkloadOptions {
-    /// A load of a few hundred calls a second, which leaves the replicas room on two cores.
+    /// Returns a load of a few hundred calls per second, which does not saturate two cores.
     fn default() -> Self {
         Self {
             writers: 8,
@@ -31,7 +32,7 @@ impl Default for WorkloadOptions {
     }
 }
 
-/// Clients that write through all replicas, and one for each replica that reads from it alone.
+/// Writers that balance across all replicas, plus one dedicated reader per replica.
 pub struct Workload {
     history: Arc<History>,
     stopwatch: Stopwatch,
@@ -40,11 +41,11 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Starts the clients.
+    /// Starts the writers and readers.
     ///
     /// # Errors
     ///
-    /// Never for a group of ours.
+    /// Fails if a replica address is invalid.
     pub fn start(
         host: &Host,
         group: &impl Members,
@@ -52,29 +53,30 @@ impl Workload {
     ) -> Result<Self, ChaosError> {
         let (history, stop) = (Arc::<History>::default(), CancellationToken::new());
         let stopwatch = Stopwatch::start(&host.clock);
-        let mut clients = (0_u32..)
-            .map(|client| Scribe::new(history.recorder().clone(), stopwatch.clone(), client));
+        let mut clients = (0_u32..).map(|client| {
+            ClientRecorder::new(history.recorder().clone(), stopwatch.clone(), client)
+        });
         let run = format!("{:x}-{:x}", host.clock.wall_ms(), rand::random::<u32>());
         let mut tasks = Vec::new();
-        for (number, scribe) in clients.by_ref().take(options.writers).enumerate() {
+        for (number, recorder) in clients.by_ref().take(options.writers).enumerate() {
             let writer = Writer {
                 host: host.clone(),
                 client: group.client()?,
                 history: Arc::clone(&history),
-                scribe,
+                recorder,
                 prefix: format!("{run}-{number}"),
                 new_nodes: options.new_nodes,
                 pause: options.write_pause,
             };
             tasks.push(host.spawner.spawn("writer", writer.run(stop.clone())));
         }
-        for (index, scribe) in clients.take(group.count()).enumerate() {
+        for (index, recorder) in clients.take(group.count()).enumerate() {
             let reader = Reader {
                 host: host.clone(),
                 client: group.client_of(index),
                 replica: group.name(index).to_owned(),
                 history: Arc::clone(&history),
-                scribe,
+                recorder,
                 pause: options.read_pause,
             };
             tasks.push(host.spawner.spawn("reader", reader.run(stop.clone())));
@@ -82,17 +84,17 @@ impl Workload {
         Ok(Self { history, stopwatch, stop, tasks })
     }
 
-    /// What the clients were told so far.
+    /// Returns the history that the clients are recording.
     pub fn history(&self) -> Arc<History> {
         Arc::clone(&self.history)
     }
 
-    /// By which the times of the history are told.
+    /// Returns the stopwatch that timestamps the history.
     pub fn stopwatch(&self) -> &Stopwatch {
         &self.stopwatch
     }
 
-    /// Lets every client finish its call, and answers what they were told.
+    /// Waits for in-flight calls to finish and returns the history.
     pub async fn stop(mut self) -> Arc<History> {
         self.stop.cancel();
         for task in std::mem::take(&mut self.tasks) {

@@ -8,47 +8,48 @@ use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Scribe,
-    history::{History, Order},
+    ClientRecorder,
+    history::{CommandRequest, History},
 };
 use crate::{history::Operation, host::Host};
 
-/// Limit of a write. Far above any failover: what has no answer by then counts as failed.
+/// Timeout for a write. Much longer than any failover, so a timeout counts as a failed write.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// The label that carries a register's version.
+/// The node label that stores a register's version.
 pub(super) const VERSION_LABEL: &str = "version";
 
-/// The set of nodes that are registered once.
+/// The name of the history set that contains registered nodes.
 pub(super) const NODES: &str = "nodes";
 
-/// The set of orders, by their request ids.
+/// The name of the history set that contains command request IDs.
 pub(super) const ORDERS: &str = "orders";
 
-/// Versions that one register gets before the next one takes its place: the history of each must stay one that
-/// can be searched.
+/// Number of versions written to a register before switching to a new one, which keeps each history
+/// small enough to search.
 const VERSIONS: u64 = 500;
 
-/// The parameter that carries the request id of an order.
+/// The command parameter that stores the request ID.
 pub(super) const REQUEST_PARAMETER: &str = "request";
 
-/// One client that writes, one call after the other.
+/// A client that sends writes sequentially.
 pub(super) struct Writer {
     pub(super) host: Host,
     pub(super) client: Client,
     pub(super) history: Arc<History>,
-    pub(super) scribe: Scribe,
-    /// What all ids of this client begin with.
+    pub(super) recorder: ClientRecorder,
+    /// The prefix of all IDs that this client creates.
     pub(super) prefix: String,
-    /// Of ten writes so many register a new node; at most nine.
+    /// How many of every ten writes register a new node, at most nine.
     pub(super) new_nodes: u64,
-    /// Between two writes.
+    /// The delay between writes.
     pub(super) pause: Duration,
 }
 
 impl Writer {
-    /// Writes until `stop`. Of ten writes `new_nodes` register a new node, one orders a diagnostic of its newest node, or of its
-    /// register, and the others count the client's register up.
+    /// Writes until `stop` is canceled. Of every ten writes, `new_nodes` register a new node, one
+    /// issues a diagnostic command to the newest node or the register's node, and the rest
+    /// increment the client's register.
     pub(super) async fn run(self, stop: CancellationToken) {
         let (mut version, mut newest) = (0, None);
         for turn in 0_u64.. {
@@ -67,7 +68,7 @@ impl Writer {
                 _ => {
                     let register = (version > 0).then(|| self.register_id(version));
                     if let Some(node_id) = newest.take().or(register) {
-                        self.order(node_id, turn).await;
+                        self.issue_command(node_id, turn).await;
                     }
                 }
             }
@@ -75,14 +76,14 @@ impl Writer {
         }
     }
 
-    /// Registers a new node; answers its id once it is acknowledged.
+    /// Registers a new node and returns its ID if the write was acknowledged.
     async fn register_once(&self, node_id: String) -> Option<String> {
         let element = node_id.clone();
-        let call = self.scribe.asks(Operation::Add { set: NODES.to_owned(), element });
+        let call = self.recorder.record_request(Operation::Add { set: NODES.to_owned(), element });
         let begun = self.host.clock.now();
-        let told = self.register(&node_id, 1).await;
-        self.scribe.is_told(call, told.as_ref().map(|index| (None, *index)));
-        match told {
+        let response = self.register(&node_id, 1).await;
+        self.recorder.record_response(call, response.as_ref().map(|index| (None, *index)));
+        match response {
             Ok(_) => {
                 self.history.has_node(node_id.clone(), begun);
                 Some(node_id)
@@ -96,11 +97,12 @@ impl Writer {
 
     async fn count_up(&self, version: u64) {
         let key = self.register_id(version);
-        let call = self.scribe.asks(Operation::Write { key: key.clone(), value: version });
+        let call =
+            self.recorder.record_request(Operation::Write { key: key.clone(), value: version });
         let begun = self.host.clock.now();
-        let told = self.register(&key, version).await;
-        self.scribe.is_told(call, told.as_ref().map(|index| (None, *index)));
-        match told {
+        let response = self.register(&key, version).await;
+        self.recorder.record_response(call, response.as_ref().map(|index| (None, *index)));
+        match response {
             Ok(_) => self.history.has_register(&key, begun),
             Err(error) => {
                 self.history.failed_write(format!("set {key} to {version}: {error}"));
@@ -108,12 +110,12 @@ impl Writer {
         }
     }
 
-    /// The register that gets `version`.
+    /// Returns the ID of the register that `version` is written to.
     fn register_id(&self, version: u64) -> String {
         format!("{}-register-{}", self.prefix, version / VERSIONS)
     }
 
-    /// Answers the index that the answer reflects.
+    /// Registers the node with `version` as a label, and returns the log index of the response.
     async fn register(&self, node_id: &str, version: u64) -> Result<Option<u64>, CallError> {
         let labels = BTreeMap::from([(VERSION_LABEL.to_owned(), version.to_string())]);
         let request = api::RegisterNodeRequest {
@@ -124,12 +126,15 @@ impl Writer {
             ..Default::default()
         };
         let options = CallOptions::within(LIMIT);
-        self.client.call::<RegisterNode>(request, &options).await.map(|told| told.applied_index)
+        self.client
+            .call::<RegisterNode>(request, &options)
+            .await
+            .map(|response| response.applied_index)
     }
 
-    /// Orders a diagnostic three times under one request id: twice at once, and once more when those are
-    /// through.
-    async fn order(&self, node_id: String, turn: u64) {
+    /// Issues a diagnostic command three times with one request ID: twice concurrently, then once
+    /// more.
+    async fn issue_command(&self, node_id: String, turn: u64) {
         let request_id = format!("{}-o{turn}", self.prefix);
         let request = api::IssueCommandRequest {
             node_id: node_id.clone(),
@@ -139,17 +144,20 @@ impl Writer {
         let options =
             CallOptions { request_id: Some(request_id.clone()), ..CallOptions::within(LIMIT) };
         let element = request_id.clone();
-        let asked = self.scribe.asks(Operation::Add { set: ORDERS.to_owned(), element });
+        let open_call =
+            self.recorder.record_request(Operation::Add { set: ORDERS.to_owned(), element });
         let begun = self.host.clock.now();
         let call = || self.client.call::<IssueCommand>(request.clone(), &options);
         let (first, second) = futures::join!(call(), call());
         let third = call().await;
-        match [&first, &second, &third].into_iter().find_map(|told| told.as_ref().ok()) {
-            Some(answer) => self.scribe.is_told(asked, Ok((None, answer.applied_index))),
-            // Of three tries one may have got through: it stays open.
-            None => drop(asked),
+        match [&first, &second, &third].into_iter().find_map(|response| response.as_ref().ok()) {
+            Some(answer) => {
+                self.recorder.record_response(open_call, Ok((None, answer.applied_index)))
+            }
+            // Any of the three attempts may have taken effect, so the outcome stays unknown.
+            None => drop(open_call),
         }
-        let mut order = Order { node_id, request_id, ..Order::default() };
+        let mut order = CommandRequest { node_id, request_id, ..CommandRequest::default() };
         let mut acknowledged = 0;
         for result in [first, second, third] {
             match result {
@@ -158,14 +166,16 @@ impl Writer {
                     order.command_ids.insert(answer.message.command_id);
                 }
                 Err(error) => {
-                    self.history.failed_write(format!("order {}: {error}", order.request_id));
+                    self.history
+                        .failed_write(format!("command request {}: {error}", order.request_id));
                 }
             }
         }
         if order.command_ids.len() > 1 {
-            let Order { request_id, command_ids, .. } = &order;
+            let CommandRequest { request_id, command_ids, .. } = &order;
             self.history.violated(format!(
-                "applied twice: order {request_id} was acknowledged under {command_ids:?}"
+                "applied twice: request {request_id} was acknowledged with command IDs \
+                 {command_ids:?}"
             ));
         }
         self.history.ordered(order, acknowledged, begun);

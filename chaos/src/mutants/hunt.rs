@@ -2,36 +2,37 @@ use std::time::Duration;
 
 use navarch_host::planted::Bug;
 
-/// A bug, where it is looked for, and what must find it.
+/// A planted bug, the run that should expose it, and the invariants that should detect it.
 #[derive(Clone, Copy, Debug)]
 pub struct Hunt {
-    /// The bug.
+    /// The planted bug.
     pub bug: Bug,
-    /// The run that should find it.
-    pub ground: Ground,
-    /// The invariants one of which must be found broken.
+    /// The run that should expose the bug.
+    pub ground: BugHuntRun,
+    /// The invariants of which at least one must report a violation.
     pub found_by: &'static [&'static str],
-    /// How long it may take.
+    /// The time limit for detecting the bug.
     pub limit: Duration,
-    /// Why it is not found, where that is known; it is hunted all the same.
+    /// The reason why the bug is known to go undetected, if any. The bug is still tested.
     pub gap: Option<&'static str>,
 }
 
-/// A fence is needed where a proposal of an older session reaches the log after a newer one has opened. Raft itself lets no
-/// deposed leader write, so only a replica that leads again at once could do it.
-const DROP_FENCE_GAP: &str = "60 simulated seeds and the steps of all controllers hold no proposal back until its own replica leads \
-                              in another session; that the fence works is shown by tests of the fleet alone";
+/// Explains why `drop-fence` goes undetected. Fencing matters only if a proposal from an older
+/// session reaches the log after a newer session opened. Raft already blocks deposed leaders, so
+/// this requires a replica that is re-elected immediately.
+const DROP_FENCE_GAP: &str = "neither the 60 simulated seeds nor the controller crash points delay a proposal until its \
+     replica leads a later session; only the fleet's unit tests cover fencing";
 
-/// A run that bugs are looked for in.
+/// The kind of run that is used to expose a planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Ground {
+pub enum BugHuntRun {
     /// Leaders are killed while clients write and read.
     KillsOfLeaders,
-    /// All replicas are killed at once.
+    /// All replicas are killed simultaneously.
     KillsOfAll,
-    /// Nodes beat whose clocks are wrong.
+    /// Nodes with skewed clocks send heartbeats.
     Clocks,
-    /// Simulated runs, so many at most.
+    /// Simulation of up to this many seeds.
     Simulation(u64),
 }
 
@@ -39,42 +40,42 @@ pub enum Ground {
 pub const HUNTS: [Hunt; 6] = [
     Hunt {
         bug: Bug::SkipSync,
-        ground: Ground::KillsOfAll,
+        ground: BugHuntRun::KillsOfAll,
         found_by: &["acknowledged-kept", "registers-linearizable"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },
     Hunt {
         bug: Bug::DropFence,
-        ground: Ground::Simulation(60),
+        ground: BugHuntRun::Simulation(60),
         found_by: &["one-session-acts"],
         limit: Duration::from_secs(5 * 60),
         gap: Some(DROP_FENCE_GAP),
     },
     Hunt {
         bug: Bug::CountOnlyRegistered,
-        ground: Ground::Simulation(50),
+        ground: BugHuntRun::Simulation(50),
         found_by: &["ordered-within-target"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },
     Hunt {
         bug: Bug::ForgetRequestTable,
-        ground: Ground::KillsOfLeaders,
+        ground: BugHuntRun::KillsOfLeaders,
         found_by: &["applied-once"],
         limit: Duration::from_secs(3 * 60),
         gap: None,
     },
     Hunt {
         bug: Bug::BuyBeforeIntent,
-        ground: Ground::Simulation(50),
+        ground: BugHuntRun::Simulation(50),
         found_by: &["intent-first"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },
     Hunt {
         bug: Bug::NodeClockExpiry,
-        ground: Ground::Clocks,
+        ground: BugHuntRun::Clocks,
         found_by: &["healthy-kept"],
         limit: Duration::from_secs(2 * 60),
         gap: None,
@@ -86,9 +87,8 @@ mod tests {
     use super::*;
     use crate::invariants;
 
-    /// Without it a bug could be planted that nobody looks for, or be looked for under a name that no invariant has.
     #[test]
-    fn every_bug_is_hunted_by_invariants_that_exist() {
+    fn every_planted_bug_maps_to_existing_invariants() {
         let hunted = HUNTS.map(|hunt| hunt.bug);
         assert_eq!(hunted, Bug::ALL);
         let names = invariants::all().map(|invariant| invariant.name());

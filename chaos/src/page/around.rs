@@ -1,23 +1,24 @@
 use maud::{Markup, html};
 
 use super::{
-    axis::{Axis, path, place},
+    axis::{Axis, coordinate, path},
+    format::count,
     timeline::{grid, seconds},
-    words::count,
 };
 use crate::record::{FaultRecord, Injection, LoadPoint, RunRecord};
 
-/// What is shown before and after a fault, milliseconds.
+/// Length of the period shown before a fault, in milliseconds.
 const BEFORE_MS: u64 = 500;
 const AFTER_MS: u64 = 3_000;
 
-/// Fewer faults are seen well enough in the timeline.
-const LEAST: usize = 3;
+/// Minimum number of faults for this chart. With fewer, the timeline is clear enough.
+const MIN_FAULTS: usize = 3;
 
 const PLOT: (f64, f64) = (170.0, 990.0);
 const HEIGHT: f64 = 150.0;
 
-/// Throughput at one distance from the fault, over all faults: acknowledged a second.
+/// Minimum, median and maximum throughput across all faults at one time offset, in acknowledgments
+/// per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Distance {
     ms: f64,
@@ -26,7 +27,7 @@ struct Distance {
     most: f64,
 }
 
-/// All faults of a run on top of each other: what throughput does around one.
+/// Renders a chart of throughput around a fault, overlaying all faults of the run.
 pub(super) fn around(run: &RunRecord) -> Markup {
     let ours = run.faults.iter().filter(|fault| {
         let theirs = fault.targets.iter().any(|target| target.starts_with("etcd"));
@@ -34,7 +35,7 @@ pub(super) fn around(run: &RunRecord) -> Markup {
     });
     let faults: Vec<_> = ours.collect();
     let distances = distances(&faults, &run.load);
-    if faults.len() < LEAST || distances.is_empty() {
+    if faults.len() < MIN_FAULTS || distances.is_empty() {
         return html! {};
     }
     let most = distances.iter().map(|distance| distance.most).fold(1.0, f64::max);
@@ -53,9 +54,9 @@ pub(super) fn around(run: &RunRecord) -> Markup {
                 (grid(&rates, "around a fault", "median and range", |tick| format!("{tick}/s")))
                 path.band d={ (path(&band)) "Z" } {}
                 path.rate d=(path(&line(|distance| distance.middle))) {}
-                line.moment x1=(place(time.at(0.0))) x2=(place(time.at(0.0))) y1="0" y2=(place(HEIGHT)) {}
+                line.moment x1=(coordinate(time.at(0.0))) x2=(coordinate(time.at(0.0))) y1="0" y2=(coordinate(HEIGHT)) {}
                 @for tick in time.ticks(7.0) {
-                    text.tick x=(place(time.at(tick))) y=(place(HEIGHT + 15.0)) text-anchor="middle" { (seconds(tick)) }
+                    text.tick x=(coordinate(time.at(tick))) y=(coordinate(HEIGHT + 15.0)) text-anchor="middle" { (seconds(tick)) }
                 }
             }
         }
@@ -66,7 +67,7 @@ fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<Distance> {
     let length_ms = load.first().map_or(0, |point| point.length_ms).max(1);
     let slices = (BEFORE_MS + AFTER_MS) / length_ms;
     let at = |number: u64| {
-        // The slice that holds this moment, for each fault after which it was measured.
+        // For each fault, this finds the slice that contains the offset, if it was measured.
         let rates = faults.iter().filter_map(|fault| {
             let moment_ms = (fault.from_ms + number * length_ms).checked_sub(BEFORE_MS)?;
             let later = load.partition_point(|point| point.at_ms <= moment_ms);
@@ -90,9 +91,8 @@ fn distances(faults: &[&FaultRecord], load: &[LoadPoint]) -> Vec<Distance> {
 mod tests {
     use super::*;
 
-    /// Without it faults at different times would smear each other's silence.
     #[test]
-    fn faults_lie_on_top_of_each_other() {
+    fn throughput_is_aligned_on_each_fault_start() {
         let quiet = |ms: u64| (1_000..1_600).contains(&ms) || (5_000..5_600).contains(&ms);
         let load: Vec<_> = (0..90)
             .map(|slice| LoadPoint {

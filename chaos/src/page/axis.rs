@@ -1,31 +1,31 @@
-/// A stretch of a drawing, and the values that it stands for.
+/// A chart axis, which maps values to coordinates.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Axis {
-    /// Where the least value lies, and where the greatest.
+    /// The coordinate of the smallest value. `to` is that of the largest.
     pub(super) from: f64,
     pub(super) to: f64,
     least: f64,
     greatest: f64,
-    by_powers: bool,
+    logarithmic: bool,
 }
 
 impl Axis {
-    /// Values from `least` to `greatest`, evenly.
+    /// Creates a linear axis from `least` to `greatest`.
     pub(super) fn even((from, to): (f64, f64), least: f64, greatest: f64) -> Self {
         let greatest = if greatest > least { greatest } else { least + 1.0 };
-        Self { from, to, least, greatest, by_powers: false }
+        Self { from, to, least, greatest, logarithmic: false }
     }
 
-    /// Values from `least` to `greatest`, both above 0, each power of ten as long as the next.
+    /// Creates a logarithmic axis from `least` to `greatest`, which must both be positive.
     pub(super) fn powers((from, to): (f64, f64), least: f64, greatest: f64) -> Self {
         let greatest = if greatest > least { greatest } else { least * 10.0 };
-        Self { from, to, least, greatest, by_powers: true }
+        Self { from, to, least, greatest, logarithmic: true }
     }
 
-    /// Where `value` lies.
+    /// Returns the coordinate of `value`.
     pub(super) fn at(&self, value: f64) -> f64 {
         let value = value.clamp(self.least, self.greatest);
-        let part = if self.by_powers {
+        let part = if self.logarithmic {
             (value / self.least).log10() / (self.greatest / self.least).log10()
         } else {
             (value - self.least) / (self.greatest - self.least)
@@ -33,10 +33,10 @@ impl Axis {
         self.from + part * (self.to - self.from)
     }
 
-    /// Values worth a line: about `count` round ones, or each power of ten.
+    /// Returns about `count` round tick values, or each power of ten on a logarithmic axis.
     pub(super) fn ticks(&self, count: f64) -> Vec<f64> {
         let mut ticks = Vec::new();
-        if self.by_powers {
+        if self.logarithmic {
             let mut tick = 10_f64.powf(self.least.log10().ceil());
             while tick <= self.greatest * 1.001 {
                 ticks.push(tick);
@@ -54,19 +54,19 @@ impl Axis {
     }
 }
 
-/// The least of 1, 2 and 5 times a power of ten that is no less than `step`.
+/// Rounds `step` up to 1, 2 or 5 times a power of ten.
 fn round_step(step: f64) -> f64 {
     let power = 10_f64.powf(step.max(f64::MIN_POSITIVE).log10().floor());
     let round = [1.0, 2.0, 5.0, 10.0].map(|times| times * power);
     round.into_iter().find(|round| *round >= step * 0.999_999).unwrap_or(step)
 }
 
-/// A number as SVG takes it.
-pub(super) fn place(value: f64) -> String {
+/// Formats a coordinate for SVG.
+pub(super) fn coordinate(value: f64) -> String {
     format!("{value:.1}")
 }
 
-/// A line through `points`, with a break wherever one is missing.
+/// Returns an SVG path through `points`, with a gap at each missing point.
 pub(super) fn path(points: &[Option<(f64, f64)>]) -> String {
     let mut text = String::new();
     let mut drawing = false;
@@ -84,9 +84,8 @@ pub(super) fn path(points: &[Option<(f64, f64)>]) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a curve could be drawn off its axis.
     #[test]
-    fn values_lie_where_their_ticks_are() {
+    fn axis_maps_values_and_ticks_on_linear_and_log_scales() {
         let even = Axis::even((100.0, 0.0), 0.0, 950.0);
         assert_eq!(even.ticks(4.0), [0.0, 500.0]);
         assert!((even.at(475.0) - 50.0).abs() < 1e-9 && even.at(2_000.0).abs() < 1e-9);
@@ -95,9 +94,8 @@ mod tests {
         assert!((powers.at(10.0) - 30.0).abs() < 1e-9 && powers.at(0.0).abs() < 1e-9);
     }
 
-    /// Without it a time that nobody measured would be drawn as if somebody had.
     #[test]
-    fn a_missing_point_breaks_the_line() {
+    fn missing_point_leaves_gap_in_svg_path() {
         let points = [Some((0.0, 1.0)), Some((1.0, 2.0)), None, Some((3.0, 1.0))];
         assert_eq!(path(&points), "M0.0 1.0L1.0 2.0M3.0 1.0");
     }

@@ -2,23 +2,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::record::{FaultRecord, Injection, RunRecord};
 
-/// How often a fault took place, over all runs.
+/// How often one fault was injected, across all runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Injected into processes.
+    /// The number of injections into real processes.
     pub injected: u64,
-    /// Injected in simulation.
+    /// The number of injections in simulation.
     pub simulated: u64,
-    /// Not tried.
+    /// The number of times that the fault was skipped.
     pub skipped: u64,
-    /// Tried, and nobody knows whether it took.
+    /// The number of attempts with no observed effect.
     pub indeterminate: u64,
-    /// Why it was skipped or is indeterminate.
+    /// The reasons for skipped and indeterminate attempts.
     pub why: BTreeSet<String>,
 }
 
 impl Coverage {
-    /// Of each fault that is named in `runs`; `simulated` has those of simulated seeds.
+    /// Computes the coverage of each fault in `runs`. `simulated` gives the injection counts from
+    /// simulation.
     pub(super) fn of(
         runs: &[RunRecord],
         simulated: &BTreeMap<String, u64>,
@@ -44,13 +45,13 @@ impl Coverage {
         }
     }
 
-    /// Whether it took place at least once.
+    /// Returns whether the fault was injected at least once.
     pub fn took_place(&self) -> bool {
         self.injected + self.simulated > 0
     }
 }
 
-/// Whether a fault leaves a leader among the fewer.
+/// Returns whether the named fault puts the leader in a minority partition.
 pub(super) fn cuts_the_leader_off(fault: &str) -> bool {
     fault.contains("minority") || fault.contains("isolate")
 }

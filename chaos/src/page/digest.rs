@@ -3,68 +3,71 @@ use std::collections::BTreeMap;
 use super::{
     coverage::{Coverage, cuts_the_leader_off},
     findings::Finding,
+    format::{count, number},
     simulated::Simulated,
-    words::{count, number},
 };
 use crate::record::{AvailabilityRecord, BugRecord, RunRecord, Verdict};
 
-/// Kinds of runs that a full report has, and what is missing without them.
+/// The kinds of run that a complete report includes, each with the message shown when it is
+/// missing.
 const KINDS: [(&str, &str); 6] = [
-    ("sim", "no simulated seeds in this folder"),
-    ("scenario", "no scenario against processes in this folder"),
-    ("availability", "nothing in this folder measures how long clients wait after a fault"),
-    ("power-loss", "no loss of power in this folder"),
-    ("mutants", "nothing in this folder shows that the checks catch planted bugs"),
-    ("rest", "no group at rest in this folder: elections without a fault were not counted"),
+    ("sim", "no simulation results in this directory"),
+    ("scenario", "no scenario results in this directory"),
+    ("availability", "no measurements of client downtime in this directory"),
+    ("power-loss", "no power loss results in this directory"),
+    ("mutants", "no results for planted bugs in this directory"),
+    ("rest", "no idle run in this directory, so spurious elections were not counted"),
 ];
 
-/// All records, added up.
+/// The aggregated results of all run records.
 #[derive(Clone, Debug)]
 pub struct Digest {
-    /// The records, oldest first.
+    /// The run records, oldest first.
     pub runs: Vec<RunRecord>,
-    /// Each invariant, the broken ones first.
+    /// The result for each invariant, violations first.
     pub findings: Vec<Finding>,
-    /// Each fault.
+    /// The coverage of each fault, by name.
     pub coverage: BTreeMap<String, Coverage>,
-    /// Simulated seeds.
+    /// The simulation results, if any.
     pub simulated: Option<Simulated>,
-    /// Figures that miss their targets.
+    /// Descriptions of measurements that miss their targets.
     pub misses: Vec<String>,
-    /// What this report lacks.
+    /// Descriptions of results that the report lacks.
     pub missing: Vec<String>,
 }
 
-/// What all of it comes to.
+/// The overall result of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Something was broken.
+    /// An invariant was violated or a simulation seed failed.
     Violated,
-    /// Something came to no end, or had nothing to check.
+    /// A check was inconclusive or had no evidence.
     Unknown,
-    /// All held, and a figure misses its target.
+    /// All invariants held, but a measurement missed its target.
     Missed,
-    /// Nothing was checked.
+    /// No invariants or seeds were checked.
     Nothing,
-    /// All that was checked held.
+    /// All checked invariants held.
     Held,
 }
 
 impl Outcome {
-    /// The headline.
+    /// Returns the report's headline for this outcome.
     pub fn headline(self) -> &'static str {
         match self {
-            Self::Violated => "Something that must hold was broken",
-            Self::Unknown => "Not everything that was checked is known to hold",
-            Self::Missed => "Everything that was checked held; figures miss their targets",
+            Self::Violated => "An invariant was violated",
+            Self::Unknown => "Some checks were inconclusive",
+            Self::Missed => {
+                "All checked invariants held, but some measurements missed their targets"
+            }
             Self::Nothing => "Nothing was checked",
-            Self::Held => "Everything that was checked held",
+            Self::Held => "All checked invariants held",
         }
     }
 }
 
 impl Digest {
-    /// Adds `runs` up, oldest first.
+    /// Aggregates `runs`, which must be sorted oldest first.
     pub fn of(runs: Vec<RunRecord>) -> Self {
         let simulated = Simulated::of(&runs);
         let injected = simulated.as_ref().map(|all| all.injected.clone()).unwrap_or_default();
@@ -76,7 +79,7 @@ impl Digest {
         Self { runs, findings, coverage, simulated, misses, missing }
     }
 
-    /// What all of it comes to.
+    /// Returns the overall result.
     pub fn outcome(&self) -> Outcome {
         let failed = self.simulated.as_ref().is_some_and(|all| !all.failed.is_empty());
         let any = |verdict| self.findings.iter().any(|finding| finding.verdict == verdict);
@@ -90,18 +93,18 @@ impl Digest {
         }
     }
 
-    /// How many invariants came to `verdict`.
+    /// Returns the number of invariants with the given verdict.
     pub fn verdicts(&self, verdict: Verdict) -> u64 {
         self.findings.iter().filter(|finding| finding.verdict == verdict).count() as u64
     }
 
-    /// Figures with their names, for the head of the report.
+    /// Returns the labeled totals for the report's header.
     pub(super) fn totals(&self) -> Vec<(String, String)> {
         let sum = |of: fn(&Coverage) -> u64| self.coverage.values().map(of).sum::<u64>();
         let took_ms = self.runs.iter().map(|run| run.took_ms).sum();
         let kinds = self.coverage.values().filter(|fault| fault.took_place()).count() as u64;
         let mut totals = vec![
-            (count(self.runs.len() as u64, "run", "runs"), super::words::duration(took_ms)),
+            (count(self.runs.len() as u64, "run", "runs"), super::format::duration(took_ms)),
             (
                 "faults injected".to_owned(),
                 format!("{} of {kinds} kinds", number(sum(|of| of.injected + of.simulated))),
@@ -130,17 +133,19 @@ impl Digest {
             totals.push(("simulated seeds".to_owned(), text));
         }
         let calls = self.runs.iter().flat_map(|run| &run.load);
-        let (told, failed) = calls.fold((0, 0), |(told, failed), point| {
-            (told + point.acknowledged, failed + point.failed)
-        });
-        if told + failed > 0 {
-            let text = format!("{} acknowledged, {} failed", number(told), number(failed));
+        let (acknowledged_calls, failed) =
+            calls.fold((0, 0), |(acknowledged_calls, failed), point| {
+                (acknowledged_calls + point.acknowledged, failed + point.failed)
+            });
+        if acknowledged_calls + failed > 0 {
+            let text =
+                format!("{} acknowledged, {} failed", number(acknowledged_calls), number(failed));
             totals.push(("calls under load".to_owned(), text));
         }
         totals
     }
 
-    /// Each build that was tried.
+    /// Returns the distinct builds that were tested.
     pub(super) fn builds(&self) -> Vec<&str> {
         let mut builds: Vec<_> = self.runs.iter().map(|run| &*run.build).collect();
         builds.retain(|build| !build.is_empty());
@@ -149,19 +154,20 @@ impl Digest {
         builds
     }
 
-    /// When the first run began and the last one ended, milliseconds since the Unix epoch.
+    /// Returns the start of the first run and the end of the last, in milliseconds since the Unix
+    /// epoch.
     pub(super) fn span(&self) -> (u64, u64) {
         let first = self.runs.iter().map(|run| run.started_unix_ms).min().unwrap_or(0);
         let last = self.runs.iter().map(|run| run.started_unix_ms + run.took_ms).max();
         (first, last.unwrap_or(0))
     }
 
-    /// What was measured of availability, with the run that measured it.
+    /// Returns each availability measurement with the run that made it.
     pub(super) fn availability(&self) -> impl Iterator<Item = (&RunRecord, &AvailabilityRecord)> {
         availability(&self.runs)
     }
 
-    /// Bugs that were planted, each as the newest run that hunted it tells, in the order of their names.
+    /// Returns the newest result for each planted bug, sorted by name.
     pub(super) fn bugs(&self) -> impl Iterator<Item = &BugRecord> {
         let newest: BTreeMap<&str, &BugRecord> =
             self.runs.iter().flat_map(|run| &run.bugs).map(|bug| (&*bug.bug, bug)).collect();
@@ -180,17 +186,18 @@ fn missing(runs: &[RunRecord], coverage: &BTreeMap<String, Coverage>) -> Vec<Str
     let mut faults = coverage.iter().filter(|(_, of)| of.took_place());
     if !faults.any(|(fault, _)| cuts_the_leader_off(fault)) {
         missing.push(
-            "no partition left a leader in the minority: by our own rule these runs do not count"
+            "no partition put the leader in a minority, so these runs do not meet the required \
+             coverage"
                 .to_owned(),
         );
     }
     if runs.iter().all(|run| run.load.is_empty()) {
-        missing.push("no run in this folder measured throughput over time".to_owned());
+        missing.push("no run in this directory measured throughput over time".to_owned());
     }
     missing
 }
 
-/// A record may say no more than that its run was skipped.
+/// Returns whether the record contains any results. The record of a skipped run has none.
 fn took_place(run: &RunRecord) -> bool {
     let RunRecord { invariants, availability, rejoin, bugs, seeds, .. } = run;
     let measured = !(availability.is_empty() && rejoin.is_empty());

@@ -3,27 +3,28 @@ use std::collections::BTreeMap;
 use super::newest::Newest;
 use crate::record::{InvariantRecord, RunRecord, Verdict};
 
-/// An invariant over all runs that checked it.
+/// The results for one invariant across all runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// Its name.
+    /// The invariant's name.
     pub invariant: String,
-    /// The worst that it came to.
+    /// The worst verdict in any run.
     pub verdict: Verdict,
-    /// Runs in which it held, was broken, or is unknown.
+    /// The number of runs in which the invariant held.
     pub held: u64,
-    /// Runs in which it was broken.
+    /// The number of runs in which the invariant was violated.
     pub violated: u64,
-    /// Runs in which nobody knows.
+    /// The number of runs in which the check was inconclusive.
     pub unknown: u64,
-    /// How many things it was checked on, in all runs.
+    /// The total number of items checked.
     pub checked: u64,
-    /// Run and evidence: every run that does not hold, or one for all that do.
+    /// Pairs of run title and evidence: one per failing or inconclusive run, or a single example if
+    /// all passed.
     pub evidence: Vec<(String, String)>,
 }
 
 impl Finding {
-    /// All invariants of `runs`: the broken ones first, then the unknown.
+    /// Aggregates the invariants of `runs`, sorted with violations first, then unknown verdicts.
     pub(super) fn all(runs: &[RunRecord]) -> Vec<Self> {
         let mut found = BTreeMap::<&str, Self>::new();
         for (run, newest) in runs.iter().zip(Newest::of(runs)) {
@@ -66,21 +67,22 @@ impl Finding {
     }
 }
 
-/// Whether a verdict still stands. One over simulated seeds does not once newer runs have all of them, or all that it failed
-/// for: what those found is told with the seeds.
+/// Returns whether a verdict is still current. A simulation verdict is superseded when newer runs
+/// cover all of its seeds, or all of its failed seeds. The seeds section reports those older
+/// failures.
 fn counts(run: &RunRecord, newest: &Newest, record: &InvariantRecord) -> bool {
     let Some(seeds) = &run.seeds else { return true };
-    let told_anew = seeds.failed.iter().all(|failed| !newest.has(failed.seed));
-    let mended = told_anew && !seeds.failed.is_empty();
-    newest.count() > 0 && (record.verdict == Verdict::Held || !mended)
+    let superseded = seeds.failed.iter().all(|failed| !newest.has(failed.seed));
+    let fixed = superseded && !seeds.failed.is_empty();
+    newest.count() > 0 && (record.verdict == Verdict::Held || !fixed)
 }
 
-/// What a run is called.
+/// Returns the display title of a run.
 pub(super) fn title(run: &RunRecord) -> String {
     if run.name.is_empty() { run.run.clone() } else { format!("{} {}", run.run, run.name) }
 }
 
-/// What must be seen first comes first.
+/// Returns a sort key that puts the worst verdict first.
 fn rank(verdict: Verdict) -> u8 {
     match verdict {
         Verdict::Violated => 0,
@@ -108,9 +110,8 @@ mod tests {
         }
     }
 
-    /// Without it one broken run among many that held would drown.
     #[test]
-    fn the_worst_comes_first_with_its_own_evidence() {
+    fn worst_verdict_is_listed_first_with_its_evidence() {
         let runs = [
             run("a", &[("x", Verdict::Held), ("y", Verdict::Held), ("z", Verdict::Unknown)]),
             run("b", &[("x", Verdict::Held), ("y", Verdict::Violated)]),
@@ -129,9 +130,8 @@ mod tests {
         );
     }
 
-    /// Without it what one seed found would stand at the head of every report for ever, whatever was mended since.
     #[test]
-    fn what_newer_runs_of_the_seeds_mended_does_not_stand() {
+    fn violation_is_superseded_when_newer_runs_pass_its_seeds() {
         let seeds = |first, run, failed: &[u64]| {
             let failed = failed.iter().map(|&seed| FailedSeed {
                 seed,
@@ -149,9 +149,17 @@ mod tests {
             let found = Finding::all(&[failed.clone(), later]);
             found.into_iter().map(|it| (it.invariant, it.violated, it.held)).collect::<Vec<_>>()
         };
-        let told = |x: (u64, u64), y| [("x".to_owned(), x.0, x.1), ("y".to_owned(), 0, y)];
-        assert_eq!(found(passed(7, 1)), told((1, 1), 2), "seed 3 is not mended");
-        assert_eq!(found(passed(3, 5)), told((0, 1), 2), "both are, and the other seeds count");
-        assert_eq!(found(passed(0, 20)), told((0, 1), 1), "no seed of the old run counts");
+        let counts_of = |x: (u64, u64), y| [("x".to_owned(), x.0, x.1), ("y".to_owned(), 0, y)];
+        assert_eq!(found(passed(7, 1)), counts_of((1, 1), 2), "seed 3 has not been rerun");
+        assert_eq!(
+            found(passed(3, 5)),
+            counts_of((0, 1), 2),
+            "both failed seeds pass, and the old run's other seeds still count"
+        );
+        assert_eq!(
+            found(passed(0, 20)),
+            counts_of((0, 1), 1),
+            "all seeds of the old run are superseded"
+        );
     }
 }

@@ -2,15 +2,15 @@ use maud::{DOCTYPE, Markup, PreEscaped, html as template};
 
 use super::{
     Digest, Outcome,
+    format::moment,
     measured::{availability, rejoin},
     planted::planted,
     sections::{coverage, invariants, runs, seeds},
-    words::moment,
 };
 
 const STYLE: &str = include_str!("style.css");
 
-/// The page: one file, without a script, and without anything that it would have to load.
+/// Renders the report as a single HTML file without scripts or external resources.
 pub fn html(digest: &Digest) -> String {
     let (first, last) = digest.span();
     let page = template! {
@@ -41,8 +41,8 @@ pub fn html(digest: &Digest) -> String {
                     (runs(digest))
                 }
                 footer {
-                    "Written by " code { "navarch-chaos report" } ". Each fault is injected, skipped or indeterminate; a check \
-                     that came to no end is never a pass."
+                    "Written by " code { "navarch-chaos report" } ". Each fault is injected, skipped or indeterminate; an inconclusive \
+                         check never counts as a pass."
                 }
             }
         }
@@ -50,7 +50,7 @@ pub fn html(digest: &Digest) -> String {
     page.into_string()
 }
 
-/// The shape of a verdict: colour is never all that tells it.
+/// Returns a symbol for the outcome, so that color is not its only indicator.
 fn mark(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Violated => "✘",
@@ -79,18 +79,18 @@ fn totals(digest: &Digest) -> Markup {
     }
 }
 
-/// What a reader might take for granted and does not find here.
+/// Renders the notices about missed targets and missing results.
 fn absent(digest: &Digest) -> Markup {
     template! {
         @if !digest.misses.is_empty() {
             section.notice.missed aria-labelledby="misses" {
-                h2 id="misses" { "Figures that miss their targets" }
+                h2 id="misses" { "Missed targets" }
                 ul { @for miss in &digest.misses { li { (miss) } } }
             }
         }
         @if !digest.missing.is_empty() {
             section.notice.unknown aria-labelledby="missing" {
-                h2 id="missing" { "What this report does not show" }
+                h2 id="missing" { "Missing results" }
                 ul { @for what in &digest.missing { li { (what) } } }
             }
         }

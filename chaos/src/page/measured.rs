@@ -2,27 +2,28 @@ use maud::{Markup, html};
 
 use super::{
     Digest,
+    format::{bytes, millis, number},
     strips::strips,
-    words::{bytes, millis, number},
 };
 use crate::{record::AvailabilityRecord, report::Spread};
 
-/// How long clients waited.
+/// Renders the section on client downtime after faults.
 pub(super) fn availability(digest: &Digest) -> Markup {
     let any = digest.availability().next().is_some();
     html! {
         section aria-labelledby="availability" {
-            h2 id="availability" { "How long clients waited" }
+            h2 id="availability" { "Client downtime" }
             @if any {
                 (strips(digest))
                 (table(digest))
                 p.hint {
-                    "First write: from the fault until a write that began after it was acknowledged, through a client that \
-                     balances; where the leader hands over before it goes, the longest time between two acknowledgements \
-                     around the fault. Detect, elect and first act tell where that time went, in the median."
+                    "Downtime is the time from a fault until a new write through a \
+                     load-balancing client is acknowledged. When the leader transfers leadership \
+                     before stopping, it is the longest gap between acknowledgments around the \
+                     fault. Detect, Elect and First action show the median time of each phase."
                 }
             } @else {
-                p.none { "Nothing in this folder measures how long clients wait after a fault." }
+                p.none { "This directory has no measurements of client downtime." }
             }
         }
     }
@@ -31,11 +32,12 @@ pub(super) fn availability(digest: &Digest) -> Markup {
 fn table(digest: &Digest) -> Markup {
     html! {
         div.scroll { table {
-            caption { "Waits after each fault, with what is claimed, and etcd beside where it was struck likewise" }
+            caption { "Downtime after each fault, with its target and, where measured, etcd under the \
+                 same fault" }
             thead { tr {
-                th { "Fault" } th { "System" } th.number { "Times" } th.number { "Half within" }
-                th.number { "99 of 100" } th.number { "Longest" } th { "Claimed" } th.number { "Detect" } th.number { "Elect" } th.number { "First act" }
-                th.number { "Load back" } th.number { "Calls" }
+                th { "Fault" } th { "System" } th.number { "Samples" } th.number { "p50" }
+                th.number { "p99" } th.number { "Longest" } th { "Target" } th.number { "Detect" } th.number { "Elect" } th.number { "First action" }
+                th.number { "Throughput recovery" } th.number { "Calls" }
             } }
             tbody { @for (_, record) in digest.availability() { (row(record)) } }
         } }
@@ -76,7 +78,8 @@ fn or_dash(text: Option<String>) -> Markup {
     html! { @match text { Some(text) => (text), None => span.zero { "–" } } }
 }
 
-/// When throughput was back, and after how many faults that was seen if not after all.
+/// Returns the median throughput recovery time, plus a note if recovery was observed after only
+/// some faults.
 pub(super) fn recovery(record: &AvailabilityRecord) -> Option<(String, Option<String>)> {
     let (spread, all) = (record.recovery?, record.first_write.count);
     let seen = (spread.count < all).then(|| format!("seen {} of {all} times", spread.count));
@@ -99,23 +102,24 @@ fn claimed(record: &AvailabilityRecord) -> Markup {
     }
 }
 
-/// How long replicas without a disk took to come back; nothing if nobody measured it.
+/// Renders the section on recovery times of wiped replicas, if any were measured.
 pub(super) fn rejoin(digest: &Digest) -> Markup {
     let all: Vec<_> = digest.runs.iter().flat_map(|run| &run.rejoin).collect();
     html! {
         @if !all.is_empty() {
             section aria-labelledby="rejoin" {
-                h2 id="rejoin" { "Replicas that lost their disk" }
+                h2 id="rejoin" { "Recovery of wiped replicas" }
                 div.scroll { table {
-                    caption { "From the start with an empty disk until the replica serves, by the size of the state" }
+                    caption { "Time from starting with an empty disk until the replica is ready, by \
+                         state size" }
                     thead { tr {
-                        th.number { "Nodes" } th.number { "Snapshot" } th.number { "Times" } th.number { "p50" }
+                        th.number { "Nodes" } th.number { "Snapshot" } th.number { "Samples" } th.number { "p50" }
                         th.number { "Longest" }
                     } }
                     tbody { @for record in all {
                         tr {
                             th.number scope="row" { (number(record.nodes)) }
-                            td.number { @if record.snapshot_bytes == 0 { "none: the log" } @else { (bytes(record.snapshot_bytes)) } }
+                            td.number { @if record.snapshot_bytes == 0 { "none (log replay)" } @else { (bytes(record.snapshot_bytes)) } }
                             td.number { (number(record.took.count as u64)) }
                             td.number { (millis(record.took.p50_ms)) }
                             td.number { (millis(record.took.max_ms)) }

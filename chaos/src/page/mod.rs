@@ -1,24 +1,25 @@
-//! One page of everything that runs under faults left behind, and its short form.
+//! Generates an HTML report and a Markdown summary from the records of all runs.
 //!
-//! | file | what |
+//! | file | purpose |
 //! |---|---|
-//! | `digest` | [`Digest`]: all records, added up and ordered by what a reader must see first |
-//! | `findings` | invariants over all runs, the broken ones first |
-//! | `coverage` | how often each fault was injected, skipped, or nobody knows |
-//! | `simulated`, `newest` | seeds of all runs, each counted once, and which run of a seed counts |
-//! | `html`, `sections`, `measured`, `planted` | the page: its frame, its tables, what was measured, and planted bugs |
-//! | `axis`, `timeline`, `around`, `strips` | drawings: scales, a run over time, a fault close up, waits side by side |
-//! | `markdown` | the short form |
-//! | `words` | numbers, times and durations for people |
+//! | `digest` | [`Digest`]: the aggregated records, with the most important results first |
+//! | `findings` | invariant results across all runs, violations first |
+//! | `coverage` | how often each fault was injected, skipped or indeterminate |
+//! | `simulated`, `newest` | simulation results, using the newest run of each seed |
+//! | `html`, `sections`, `measured`, `planted` | the HTML layout, tables, measurements and planted bugs |
+//! | `axis`, `timeline`, `around`, `strips` | charts: axes, a run's timeline, throughput around faults, downtime comparison |
+//! | `markdown` | the Markdown summary |
+//! | `format` | formatting of numbers, times and durations |
 //!
-//! What is missing is said, in both: a reader must not take silence for a pass. Whatever a record holds is text and never
-//! markup.
+//! Both formats list missing results, so that they are not mistaken for passes. All text from
+//! records is escaped.
 
 mod around;
 mod axis;
 mod coverage;
 mod digest;
 mod findings;
+mod format;
 mod html;
 mod markdown;
 mod measured;
@@ -28,7 +29,6 @@ mod sections;
 mod simulated;
 mod strips;
 mod timeline;
-mod words;
 
 #[cfg(test)]
 mod page_test;
@@ -45,30 +45,30 @@ pub use markdown::markdown;
 
 use crate::{error::ChaosError, record::RunRecord};
 
-/// `navarch-chaos report`
+/// Options for `navarch-chaos report`.
 #[derive(Args, Clone, Debug)]
 pub struct PageOptions {
-    /// Where runs left their records
+    /// Directory that contains the run records
     pub directory: PathBuf,
-    /// Where the page goes
+    /// Output file for the HTML report
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
-    /// Where its short form goes
+    /// Output file for the Markdown summary
     #[arg(long, value_name = "FILE")]
     pub markdown: Option<PathBuf>,
 }
 
-/// Reads all records and writes what was asked for; answers the short form if nothing was, else what was found, in a
-/// line.
+/// Reads all records and writes the requested report files. Returns a one-line result, or the
+/// Markdown summary if no file was requested.
 ///
 /// # Errors
 ///
-/// If there are no records, one cannot be read, or a file cannot be written.
+/// Fails if there are no records, a record cannot be read, or a file cannot be written.
 pub fn write_page(options: &PageOptions) -> Result<String, ChaosError> {
     let records = RunRecord::load_all(&options.directory)?;
     if records.is_empty() {
         let problem = format!(
-            "{} holds no records; runs write them with --record",
+            "{} contains no records; create them by passing --record to a run",
             options.directory.display()
         );
         return Err(ChaosError::Tool { program: "the report".to_owned(), problem });

@@ -2,15 +2,17 @@ use std::iter;
 
 use crate::record::{RunRecord, SeedsRecord};
 
-/// The seeds of a run that no newer run has: of a seed that was run more than once the newest run counts.
+/// The seeds for which a given run is the newest. Only the newest run of each seed counts in the
+/// report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Newest {
-    /// First seed and the one after the last, without an overlap.
+    /// Disjoint half-open ranges of seeds.
     ranges: Vec<(u64, u64)>,
 }
 
 impl Newest {
-    /// Those of each of `runs`, oldest first; a run of processes has none.
+    /// Computes the seeds of each run in `runs`, which must be sorted oldest first. Runs without
+    /// simulation have none.
     pub(super) fn of(runs: &[RunRecord]) -> Vec<Self> {
         let mut covered = Vec::new();
         let newest_first = runs.iter().rev().map(|run| {
@@ -25,25 +27,25 @@ impl Newest {
         all
     }
 
-    /// How many there are.
+    /// Returns the number of seeds.
     pub(super) fn count(&self) -> u64 {
         self.ranges.iter().map(|(first, end)| end - first).sum()
     }
 
-    /// Whether `seed` is one of them.
+    /// Returns whether the set contains `seed`.
     pub(super) fn has(&self, seed: u64) -> bool {
         self.ranges.iter().any(|(first, end)| (*first..*end).contains(&seed))
     }
 }
 
-/// The seeds of a record; none lies in two of the ranges.
+/// Returns a record's seeds as disjoint half-open ranges.
 fn ranges(record: &SeedsRecord) -> impl Iterator<Item = (u64, u64)> {
     let from = |seed: u64, count| (seed, seed.saturating_add(count));
     let known = record.known.iter().map(move |seed| from(*seed, 1));
     iter::once(from(record.first, record.run)).chain(known)
 }
 
-/// The parts of `range` that none of `covered` has.
+/// Subtracts the `covered` ranges from `range`.
 fn uncovered(covered: &[(u64, u64)], range: (u64, u64)) -> Vec<(u64, u64)> {
     let mut left = vec![range];
     for &(first, end) in covered {
@@ -60,17 +62,15 @@ fn uncovered(covered: &[(u64, u64)], range: (u64, u64)) -> Vec<(u64, u64)> {
 mod tests {
     use super::*;
 
-    /// Without it an overlap in the middle would be counted twice or not at all.
     #[test]
-    fn what_is_not_covered_is_left() {
+    fn uncovered_subtracts_overlapping_seed_ranges() {
         assert_eq!(uncovered(&[(3, 5), (8, 20)], (1, 10)), [(1, 3), (5, 8)]);
         assert_eq!(uncovered(&[(0, 20)], (1, 10)), []);
         assert_eq!(uncovered(&[], (1, 10)), [(1, 10)]);
     }
 
-    /// Without it an older run could take seeds from a newer one.
     #[test]
-    fn a_newer_run_has_the_seeds_that_two_have() {
+    fn seed_shared_by_two_runs_counts_for_the_newer_run() {
         let run = |first, run, known: &[u64]| {
             let seeds = SeedsRecord { first, run, known: known.into(), ..SeedsRecord::default() };
             RunRecord { seeds: Some(seeds), ..RunRecord::default() }

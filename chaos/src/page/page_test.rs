@@ -39,9 +39,8 @@ fn kill(system: &str, max_ms: f64) -> AvailabilityRecord {
     }
 }
 
-/// Without it a broken invariant could stand below a page of good news, or under a headline that says all is well.
 #[test]
-fn what_is_broken_comes_first() {
+fn report_lists_violated_invariants_first() {
     let records = vec![
         run(
             "scenario",
@@ -56,33 +55,31 @@ fn what_is_broken_comes_first() {
         let at = |what: &str| text.find(what).unwrap_or_else(|| panic!("no {what} in {text}"));
         assert!(at("evidence of ccc") < at("evidence of bbb-open"), "{text}");
         assert!(at("evidence of bbb-open") < at("evidence of aaa-held"), "{text}");
-        assert!(at("Something that must hold was broken") < at("evidence of ccc"), "{text}");
+        assert!(at("An invariant was violated") < at("evidence of ccc"), "{text}");
     }
 }
 
-/// Without it a report of nothing would read like one in which nothing was found.
 #[test]
-fn what_is_missing_is_said() {
+fn report_lists_missing_kinds_of_results() {
     let records = vec![run("rest", vec![invariant("no-election", Verdict::Held)])];
     for text in both(records) {
         for missing in [
-            "no simulated seeds in this folder",
-            "no scenario against processes in this folder",
-            "no loss of power in this folder",
-            "catch planted bugs",
-            "no partition left a leader in the minority",
+            "no simulation results in this directory",
+            "no scenario results in this directory",
+            "no power loss results in this directory",
+            "no results for planted bugs",
+            "no partition put the leader in a minority",
             "measured throughput over time",
-            "No fault is recorded in this folder",
+            "No faults are recorded in this directory",
         ] {
             assert!(text.contains(missing), "no {missing:?} in {text}");
         }
-        assert!(!text.contains("no group at rest"), "{text}");
+        assert!(!text.contains("no idle run"), "{text}");
     }
 }
 
-/// Without it a node's name, or an error message, could become part of the page.
 #[test]
-fn nothing_that_a_record_holds_is_markup() {
+fn record_text_is_escaped_in_html_and_markdown() {
     let evil = "<script>x</script> | **b**";
     let mut record = run(evil, vec![invariant(evil, Verdict::Held)]);
     record.command = evil.to_owned();
@@ -103,7 +100,8 @@ fn nothing_that_a_record_holds_is_markup() {
     record.seeds = Some(SeedsRecord { first: 1, run: 1, failed, ..SeedsRecord::default() });
     let [page, short] = both(vec![record]);
     assert!(!page.contains("<script") && page.contains("&lt;script&gt;"), "{page}");
-    // In Markdown a command is code, in which nothing is markup but a bar ends a cell.
+    // Commands appear in Markdown code spans, where only `|` needs escaping because it ends a table
+    // cell.
     let outside = |line: &str| line.split('`').step_by(2).collect::<String>();
     for line in short.lines() {
         assert!(!outside(line).contains("<script"), "{line}");
@@ -111,18 +109,16 @@ fn nothing_that_a_record_holds_is_markup() {
     }
 }
 
-/// Without it the page would not open on a machine without a network, or fetch what nobody asked for.
 #[test]
-fn the_page_stands_alone() {
+fn html_report_loads_no_external_resources() {
     let [page, _] = both(vec![run("scenario", Vec::new())]);
     for outward in ["http://", "https://", "src=", "@import", "url(", "<link", "<script"] {
         assert!(!page.contains(outward), "{outward}");
     }
 }
 
-/// Without it a slow release would be told as one that keeps its word.
 #[test]
-fn a_missed_target_is_no_clean_bill() {
+fn missed_downtime_target_changes_report_outcome() {
     let of = |max_ms: f64| {
         let availability = vec![kill("navarch", max_ms), kill("etcd", 1_970.0)];
         let invariants = vec![invariant("writes-are-answered", Verdict::Held)];
@@ -131,14 +127,16 @@ fn a_missed_target_is_no_clean_bill() {
     assert_eq!(Digest::of(vec![of(1_400.0)]).outcome(), Outcome::Held);
     assert_eq!(Digest::of(vec![of(1_600.0)]).outcome(), Outcome::Missed);
     for text in both(vec![of(1_600.0)]) {
-        assert!(text.contains("figures miss their targets") && text.contains("1.60 s"), "{text}");
+        assert!(
+            text.contains("some measurements missed their targets") && text.contains("1.60 s"),
+            "{text}"
+        );
         assert!(text.contains("etcd") && text.contains("1.97 s"), "{text}");
     }
 }
 
-/// Without it nothing but skipped runs, or a seed that failed, could end in a pass.
 #[test]
-fn an_outcome_needs_something_that_was_checked() {
+fn report_with_no_checks_or_failed_seed_is_not_a_pass() {
     assert_eq!(Digest::of(vec![run("scenario", Vec::new())]).outcome(), Outcome::Nothing);
     let failed = vec![FailedSeed { seed: 7, why: Vec::new(), replay: "sim --seed 7".to_owned() }];
     let seeds = SeedsRecord { first: 1, run: 10, failed, ..SeedsRecord::default() };
@@ -149,9 +147,8 @@ fn an_outcome_needs_something_that_was_checked() {
     }
 }
 
-/// Without it a bug that the checks miss would not be told, or one that an older build missed for ever.
 #[test]
-fn planted_bugs_are_told_by_their_newest_hunt() {
+fn report_shows_newest_result_of_each_planted_bug() {
     let hunt = |found_by: &[&str], gap: &str| {
         let bug = BugRecord {
             bug: "drop-fence".to_owned(),
@@ -162,23 +159,23 @@ fn planted_bugs_are_told_by_their_newest_hunt() {
         };
         RunRecord { bugs: vec![bug], ..run("mutants", Vec::new()) }
     };
-    let missed = hunt(&[], "nobody looks there");
+    let missed = hunt(&[], "not covered");
     for text in both(vec![missed.clone()]) {
-        assert!(text.contains("drop-fence") && text.contains("a known gap: nobody looks there"));
+        assert!(text.contains("drop-fence") && text.contains("a known gap: not covered"));
     }
     for text in both(vec![missed, hunt(&["one-session-acts"], "")]) {
         assert!(text.contains("session 2 acted") && !text.contains("a known gap"), "{text}");
     }
 }
 
-/// Without it the report that is committed could be one of other records than those that are.
 #[test]
-fn the_committed_report_is_that_of_the_committed_records() {
+fn committed_results_file_matches_committed_records() {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let records = RunRecord::load_all(&here.join("records")).unwrap();
     let report = fs::read_to_string(here.join("RESULTS.md")).unwrap();
     assert!(
         report == markdown(&Digest::of(records)),
-        "`navarch-chaos report chaos/records --markdown chaos/RESULTS.md` writes another one"
+        "RESULTS.md is out of date; run `navarch-chaos report chaos/records --markdown \
+         chaos/RESULTS.md`"
     );
 }

@@ -1,15 +1,15 @@
 use maud::{Markup, html};
 
-use super::{Digest, words::duration};
+use super::{Digest, format::duration};
 
-/// Bugs that were planted, and what found them; nothing if none was.
+/// Renders the section on planted bugs and the invariants that detected them, if any were tested.
 pub(super) fn planted(digest: &Digest) -> Markup {
     html! {
         @if digest.bugs().next().is_some() {
             section aria-labelledby="planted" {
-                h2 id="planted" { "Bugs that were planted, to be found" }
+                h2 id="planted" { "Planted bugs" }
                 div.scroll { table {
-                    thead { tr { th { "Bug" } th { "Found by" } th.number { "After" } th { "What it told" } } }
+                    thead { tr { th { "Bug" } th { "Found by" } th.number { "After" } th { "Result" } } }
                     tbody { @for bug in digest.bugs() {
                         tr {
                             th scope="row" { code { (bug.bug) } }

@@ -4,20 +4,20 @@ use super::{
     Digest,
     around::around,
     findings::{Finding, title},
+    format::{count, duration, moment, number},
     simulated::Simulated,
     timeline::timeline,
-    words::{count, duration, moment, number},
 };
 use crate::{
     record::{FailedSeed, RunRecord, Verdict},
     sim::REGRESSIONS,
 };
 
-/// How many seeds and hashes are shown.
-const MOST_SEEDS: usize = 50;
-const MOST_HASHES: usize = 5;
+/// Maximum number of failed seeds shown in a table.
+const MAX_SEEDS: usize = 50;
+const MAX_HASHES: usize = 5;
 
-/// A verdict as a word with a shape.
+/// Renders a verdict as a symbol and a word.
 fn verdict(verdict: Verdict) -> Markup {
     let (class, mark, word) = match verdict {
         Verdict::Held => ("held", "✔", "held"),
@@ -27,16 +27,16 @@ fn verdict(verdict: Verdict) -> Markup {
     html! { span.verdict.(class) { span aria-hidden="true" { (mark) } " " (word) } }
 }
 
-/// What must hold.
+/// Renders the table of invariant results.
 pub(super) fn invariants(digest: &Digest) -> Markup {
     html! {
         section aria-labelledby="invariants" {
-            h2 id="invariants" { "What must hold" }
+            h2 id="invariants" { "Invariants" }
             @if digest.findings.is_empty() {
-                p.none { "No invariant was checked in this folder." }
+                p.none { "No invariants were checked in this directory." }
             } @else {
                 div.scroll { table {
-                    caption { "Every invariant, with what shows it; what is broken or unknown comes first" }
+                    caption { "Each invariant with its evidence, violated and unknown ones first" }
                     thead { tr { th { "Verdict" } th { "Invariant" } th.number { "Runs" } th.number { "Checked" } th { "Evidence" } } }
                     tbody { @for finding in &digest.findings { (row(finding)) } }
                 } }
@@ -65,19 +65,19 @@ fn row(finding: &Finding) -> Markup {
     }
 }
 
-/// What was tried.
+/// Renders the table of fault coverage.
 pub(super) fn coverage(digest: &Digest) -> Markup {
     html! {
         section aria-labelledby="coverage" {
-            h2 id="coverage" { "What was tried" }
+            h2 id="coverage" { "Fault coverage" }
             @if digest.coverage.is_empty() {
-                p.none { "No fault is recorded in this folder." }
+                p.none { "No faults are recorded in this directory." }
             } @else {
                 div.scroll { table {
                     caption { "Every fault: how often it was injected into processes and in simulation, skipped, or indeterminate" }
                     thead { tr {
                         th { "Fault" } th.number { "Injected" } th.number { "In simulation" } th.number { "Skipped" }
-                        th.number { "Indeterminate" } th { "Why not" }
+                        th.number { "Indeterminate" } th { "Reason" }
                     } }
                     tbody {
                         @for (fault, of) in &digest.coverage {
@@ -87,7 +87,7 @@ pub(super) fn coverage(digest: &Digest) -> Markup {
                                     td.number { @if value == 0 { span.zero { "–" } } @else { (number(value)) } }
                                 }
                                 td.evidence {
-                                    @if !of.took_place() { strong { "never took place. " } }
+                                    @if !of.took_place() { strong { "never injected. " } }
                                     @for why in &of.why { p { (why) } }
                                 }
                             }
@@ -99,13 +99,13 @@ pub(super) fn coverage(digest: &Digest) -> Markup {
     }
 }
 
-/// What was simulated.
+/// Renders the section on simulation results.
 pub(super) fn seeds(digest: &Digest) -> Markup {
     html! {
         section aria-labelledby="seeds" {
             h2 id="seeds" { "Simulated seeds" }
             @match &digest.simulated {
-                None => p.none { "There are no simulated seeds in this folder." },
+                None => p.none { "This directory has no simulation results." },
                 Some(all) => (simulated(all)),
             }
         }
@@ -117,26 +117,26 @@ fn simulated(all: &Simulated) -> Markup {
         p {
             (count(all.seeds, "seed", "seeds")) " in " (count(all.records, "run", "runs")) ", "
             (duration(all.simulated_ms)) " of simulated time, "
-            (format!("{:.0}", all.seeds_per_minute_and_core)) " seeds a minute and core at best, "
-            (format!("{:.0}", all.middle_pace)) " in the middle of all runs. "
+            (format!("{:.0}", all.seeds_per_minute_and_core)) " seeds per minute per core at best, "
+            (format!("{:.0}", all.median_rate)) " at the median. "
             @if all.failed.is_empty() { "None failed." } @else { strong { (number(all.failed.len() as u64)) " failed." } }
         }
-        (failed(&all.failed, "Seeds that failed, and the line that replays each"))
+        (failed(&all.failed, "Failed seeds and their replay commands"))
         div.scroll { table {
-            caption { "Seeds that found a bug once; each is run with every batch since" }
+            caption { "Regression seeds, which once found a bug and run in every batch" }
             thead { tr { th.number { "Seed" } th { "Found" } } }
             tbody { @for (seed, found) in REGRESSIONS {
                 tr { th.number scope="row" { (seed) } td.evidence { (found) } }
             } }
         } }
-        (failed(&all.mended, "Seeds that failed in an older run and not in a newer one"))
+        (failed(&all.fixed, "Seeds that failed in an older run but pass in a newer one"))
         @if all.repeated.is_empty() {
-            p.none { "No seed was run twice: nothing shows here that a seed repeats itself." }
+            p.none { "No seed was run twice, so determinism was not verified." }
         } @else {
             p {
                 (count(all.repeated.len() as u64, "seed was", "seeds were"))
-                " run twice, with the same trace both times; trace hashes, for instance: "
-                @for (seed, hash) in all.repeated.iter().take(MOST_HASHES) { code { (seed) " " (hash) } " " }
+                " run twice with identical traces; sample trace hashes: "
+                @for (seed, hash) in all.repeated.iter().take(MAX_HASHES) { code { (seed) " " (hash) } " " }
             }
         }
     }
@@ -148,7 +148,7 @@ fn failed(seeds: &[FailedSeed], caption: &str) -> Markup {
             div.scroll { table {
                 caption { (caption) }
                 thead { tr { th.number { "Seed" } th { "Found" } th { "Replay" } } }
-                tbody { @for seed in seeds.iter().take(MOST_SEEDS) {
+                tbody { @for seed in seeds.iter().take(MAX_SEEDS) {
                     tr {
                         th.number scope="row" { (seed.seed) }
                         td.evidence { @for why in &seed.why { p { (why) } } }
@@ -156,12 +156,12 @@ fn failed(seeds: &[FailedSeed], caption: &str) -> Markup {
                     }
                 } }
             } }
-            @if seeds.len() > MOST_SEEDS { p { "and " (number((seeds.len() - MOST_SEEDS) as u64)) " more" } }
+            @if seeds.len() > MAX_SEEDS { p { "and " (number((seeds.len() - MAX_SEEDS) as u64)) " more" } }
         }
     }
 }
 
-/// Every run, the newest first.
+/// Renders the details of every run, newest first.
 pub(super) fn runs(digest: &Digest) -> Markup {
     html! {
         section aria-labelledby="runs" {
@@ -184,7 +184,7 @@ fn one(run: &RunRecord) -> Markup {
             p.hint {
                 (moment(run.started_unix_ms)) ", " (duration(run.took_ms)) ", "
                 (count(run.faults.len() as u64, "fault", "faults"))
-                @if !run.program.is_empty() { ", program " code { (run.program) } }
+                @if !run.program.is_empty() { ", binary " code { (run.program) } }
                 @if run.load.is_empty() { ", no load was measured" }
             }
             @if !run.command.is_empty() { pre { code { (run.command) } } }

@@ -3,34 +3,36 @@ use std::collections::BTreeMap;
 use super::newest::Newest;
 use crate::record::{FailedSeed, RunRecord, SeedsRecord};
 
-/// Seeds a minute and processor that are claimed, on a machine that has nothing else to do.
-const CLAIMED_PACE: f64 = 60.0;
+/// Target simulation rate on an otherwise idle machine, in seeds per minute per core.
+const TARGET_RATE: f64 = 60.0;
 
-/// Simulated seeds of all records. Of a seed that was run more than once the newest run counts.
+/// Simulation results across all records. Only the newest run of each seed counts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Simulated {
-    /// Records that have seeds.
+    /// The number of records that contain simulation results.
     pub records: u64,
-    /// Seeds, each counted once.
+    /// The number of distinct seeds.
     pub seeds: u64,
-    /// Those whose newest run found something, in order.
+    /// The seeds whose newest run failed, in ascending order.
     pub failed: Vec<FailedSeed>,
-    /// Those that failed in an older run and did not in a newer one.
-    pub mended: Vec<FailedSeed>,
-    /// How fast it went, for each processor: the fastest record's figure, since the others ran beside something else.
+    /// The seeds that failed in an older run but passed in a newer one.
+    pub fixed: Vec<FailedSeed>,
+    /// The highest simulation rate of any record. Slower records probably shared the machine with
+    /// other work.
     pub seeds_per_minute_and_core: f64,
-    /// The same of the record in the middle.
-    pub middle_pace: f64,
-    /// Simulated time, milliseconds.
+    /// The median simulation rate, in seeds per minute per core.
+    pub median_rate: f64,
+    /// The total simulated time, in milliseconds.
     pub simulated_ms: u64,
-    /// How often each fault was injected.
+    /// The number of injections of each fault.
     pub injected: BTreeMap<String, u64>,
     /// Trace hashes of the seeds that were run twice.
     pub repeated: BTreeMap<u64, String>,
 }
 
 impl Simulated {
-    /// Of `runs`, oldest first; `None` if none was simulated.
+    /// Aggregates `runs`, which must be sorted oldest first. Returns `None` if there are no
+    /// simulation runs.
     pub(super) fn of(runs: &[RunRecord]) -> Option<Self> {
         let records = runs.iter().zip(Newest::of(runs));
         let records: Vec<(&SeedsRecord, Newest)> =
@@ -44,12 +46,12 @@ impl Simulated {
         let mut all = Self {
             records: records.len() as u64,
             seeds_per_minute_and_core: paces.last().copied().unwrap_or(0.0),
-            middle_pace: paces.get(paces.len() / 2).copied().unwrap_or(0.0),
+            median_rate: paces.get(paces.len() / 2).copied().unwrap_or(0.0),
             ..Self::default()
         };
         for (record, newest) in records.into_iter().rev() {
             for failed in &record.failed {
-                let list = if newest.has(failed.seed) { &mut all.failed } else { &mut all.mended };
+                let list = if newest.has(failed.seed) { &mut all.failed } else { &mut all.fixed };
                 list.push(failed.clone());
             }
             for (seed, hash) in &record.repeated {
@@ -64,19 +66,20 @@ impl Simulated {
                 *all.injected.entry(fault.clone()).or_default() += count;
             }
         }
-        all.mended.retain(|old| all.failed.iter().all(|failed| failed.seed != old.seed));
+        all.fixed.retain(|old| all.failed.iter().all(|failed| failed.seed != old.seed));
         all.failed.sort_by_key(|failed| failed.seed);
-        all.mended.sort_by_key(|failed| failed.seed);
-        all.mended.dedup_by_key(|failed| failed.seed);
+        all.fixed.sort_by_key(|failed| failed.seed);
+        all.fixed.dedup_by_key(|failed| failed.seed);
         Some(all)
     }
 
-    /// That they ran slower than is claimed, in words.
+    /// Returns a message if the simulation rate misses its target.
     pub(super) fn miss(&self) -> Option<String> {
         let pace = self.seeds_per_minute_and_core;
-        (pace < CLAIMED_PACE).then(|| {
+        (pace < TARGET_RATE).then(|| {
             format!(
-                "simulation: {pace:.0} seeds a minute and core at best, {CLAIMED_PACE:.0} are claimed"
+                "simulation: {pace:.0} seeds per minute per core at best; the target is \
+                 {TARGET_RATE:.0}"
             )
         })
     }
@@ -98,19 +101,17 @@ mod tests {
         RunRecord { seeds: Some(seeds), ..RunRecord::default() }
     }
 
-    /// Without it the same seeds, run every night, would be told as thousands of different ones.
     #[test]
-    fn each_seed_counts_once() {
+    fn seed_repeated_across_runs_is_counted_once() {
         let all = Simulated::of(&[run(1, 100, &[]), run(51, 100, &[]), run(51, 100, &[])]).unwrap();
         assert_eq!((all.records, all.seeds), (3, 150));
-        // The record in the middle has nothing that the last one lacks.
+        // The second record is fully superseded by the third, so its faults are not counted.
         assert_eq!(all.injected["kill-leader"], 200);
         assert_eq!(Simulated::of(&[RunRecord::default()]), None);
     }
 
-    /// Without it the pace of the last run alone would be told, which may have shared the machine, or the best as if it were usual.
     #[test]
-    fn the_fastest_run_tells_the_pace() {
+    fn simulation_rate_target_is_compared_with_fastest_run() {
         let at = |pace| {
             let record = run(1, 10, &[]);
             let seeds =
@@ -118,17 +119,16 @@ mod tests {
             RunRecord { seeds, ..record }
         };
         let slow = Simulated::of(&[at(20.0), at(41.0), at(13.0)]).unwrap();
-        assert!(slow.miss().unwrap().contains("41 seeds a minute and core at best"));
-        assert!((slow.middle_pace - 20.0).abs() < 1e-9, "{}", slow.middle_pace);
+        assert!(slow.miss().unwrap().contains("41 seeds per minute per core at best"));
+        assert!((slow.median_rate - 20.0).abs() < 1e-9, "{}", slow.median_rate);
         assert_eq!(Simulated::of(&[at(60.0), at(13.0)]).unwrap().miss(), None);
     }
 
-    /// Without it a seed that failed and was mended would fail for ever, or never have failed.
     #[test]
-    fn the_newest_run_of_a_seed_decides() {
+    fn newest_run_determines_whether_seed_is_failed_or_fixed() {
         let all = Simulated::of(&[run(1, 10, &[3, 4]), run(4, 10, &[7]), run(20, 1, &[])]).unwrap();
         let seeds = |failed: &[FailedSeed]| failed.iter().map(|it| it.seed).collect::<Vec<_>>();
         assert_eq!(seeds(&all.failed), [3, 7]);
-        assert_eq!(seeds(&all.mended), [4]);
+        assert_eq!(seeds(&all.fixed), [4]);
     }
 }

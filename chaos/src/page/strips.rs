@@ -1,17 +1,17 @@
 use maud::{Markup, html};
 
 use super::{
-    axis::{Axis, place},
+    axis::{Axis, coordinate},
     digest::Digest,
-    words::millis,
+    format::millis,
 };
 use crate::record::AvailabilityRecord;
 
 const PLOT: (f64, f64) = (265.0, 860.0);
 const ROW: f64 = 26.0;
 
-/// What clients wait after each fault, ours and theirs under each other: from the median to the worst, and what is
-/// claimed.
+/// Renders a chart of client downtime per fault for Navarch and etcd, showing the median, the
+/// maximum and the target.
 pub(super) fn strips(digest: &Digest) -> Markup {
     let all: Vec<_> = digest.availability().map(|(_, record)| record).collect();
     let most = all.iter().map(|record| record.first_write.max_ms).fold(100.0, f64::max);
@@ -20,10 +20,10 @@ pub(super) fn strips(digest: &Digest) -> Markup {
     html! {
         div.scroll {
             svg viewBox=(format!("0 0 1000 {:.0}", height + 24.0)) role="img" aria-labelledby="strips" {
-                title id="strips" { "How long clients waited after each fault, from the median to the longest" }
+                title id="strips" { "Client downtime after each fault, from median to maximum" }
                 @for tick in waits.ticks(5.0) {
-                    line.grid x1=(place(waits.at(tick))) x2=(place(waits.at(tick))) y1="0" y2=(place(height)) {}
-                    text.tick x=(place(waits.at(tick))) y=(place(height + 16.0)) text-anchor="middle" { (millis(tick)) }
+                    line.grid x1=(coordinate(waits.at(tick))) x2=(coordinate(waits.at(tick))) y1="0" y2=(coordinate(height)) {}
+                    text.tick x=(coordinate(waits.at(tick))) y=(coordinate(height + 16.0)) text-anchor="middle" { (millis(tick)) }
                 }
                 @for (number, record) in all.iter().enumerate() {
                     (strip(record, &waits, ROW * (number as f64 + 0.5)))
@@ -31,8 +31,8 @@ pub(super) fn strips(digest: &Digest) -> Markup {
             }
         }
         p.hint {
-            "Circle: median. Bar: to the longest. Diamonds: etcd's median. Upright stroke: the most that is claimed. \
-             Each step to the right is ten times as long."
+            "Circle: Navarch median. Diamond: etcd median. Bar: median to maximum. Vertical \
+             line: target maximum. The scale is logarithmic."
         }
     }
 }
@@ -43,25 +43,25 @@ fn strip(record: &AvailabilityRecord, waits: &Axis, middle: f64) -> Markup {
     let ours = system == "navarch";
     let class = if ours { "ours" } else { "theirs" };
     html! {
-        text.name x=(place(PLOT.0 - 10.0)) y=(place(middle + 4.0)) text-anchor="end" {
+        text.name x=(coordinate(PLOT.0 - 10.0)) y=(coordinate(middle + 4.0)) text-anchor="end" {
             (fault) ", " (load) ", " (system)
         }
-        rect.bar.(class) x=(place(half)) y=(place(middle - 4.0)) width=(place((longest - half).max(1.0))) height="8" rx="4" {
+        rect.bar.(class) x=(coordinate(half)) y=(coordinate(middle - 4.0)) width=(coordinate((longest - half).max(1.0))) height="8" rx="4" {
             title { (system) ", " (fault) ", " (load) ": " (first_write.words()) }
         }
         @if ours {
-            circle.dot.(class) cx=(place(half)) cy=(place(middle)) r="6" {}
+            circle.dot.(class) cx=(coordinate(half)) cy=(coordinate(middle)) r="6" {}
         } @else {
-            rect.dot.(class) x=(place(half - 5.0)) y=(place(middle - 5.0)) width="10" height="10"
+            rect.dot.(class) x=(coordinate(half - 5.0)) y=(coordinate(middle - 5.0)) width="10" height="10"
                 transform=(format!("rotate(45 {half:.1} {middle:.1})")) {}
         }
-        // Beside the stroke, not under it.
+        // The label goes to the right of the target line so that they do not overlap.
         @let end = record.target().map_or(longest, |target| longest.max(waits.at(target.max_ms)));
-        text.tick x=(place(end + 10.0)) y=(place(middle + 4.0)) { (millis(first_write.p50_ms)) " to " (millis(first_write.max_ms)) }
+        text.tick x=(coordinate(end + 10.0)) y=(coordinate(middle + 4.0)) { (millis(first_write.p50_ms)) " to " (millis(first_write.max_ms)) }
         @if let Some(target) = record.target() {
             @let most = waits.at(target.max_ms);
-            line.target x1=(place(most)) x2=(place(most)) y1=(place(middle - 10.0)) y2=(place(middle + 10.0)) {
-                title { "claimed: " (target.words()) }
+            line.target x1=(coordinate(most)) x2=(coordinate(most)) y1=(coordinate(middle - 10.0)) y2=(coordinate(middle + 10.0)) {
+                title { "target: " (target.words()) }
             }
         }
     }

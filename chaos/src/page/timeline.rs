@@ -1,30 +1,30 @@
 use maud::{Markup, html};
 
 use super::{
-    axis::{Axis, path, place},
+    axis::{Axis, coordinate, path},
     findings::title,
-    words::{duration, number},
+    format::{duration, number},
 };
 use crate::record::{FaultRecord, Injection, LoadPoint, RunRecord};
 
-/// Where curves begin and end; names stand to their left.
+/// The x coordinate of the plot's left edge. Labels are drawn to the left of it.
 const LEFT: f64 = 170.0;
 const RIGHT: f64 = 990.0;
 
-/// Curves are drawn with so many points at most.
+/// Maximum number of points per curve.
 const COLUMNS: u64 = 400;
 
-/// Height of a fault's lane, of each curve, and of what lies between.
+/// Height of one fault's row in the timeline.
 const LANE: f64 = 20.0;
 const CURVE: f64 = 120.0;
 const SPACE: f64 = 22.0;
 
-/// Neighbouring slices of a run as one.
+/// Adjacent load slices, aggregated into one point of the chart.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Column {
-    /// Its middle, milliseconds since the run's start.
+    /// The column's midpoint, in milliseconds since the start of the run.
     pub(super) at_ms: f64,
-    /// Acknowledged a second: on the average, and in its worst slice.
+    /// The mean rate of acknowledgments per second. `lowest` is the rate in the worst slice.
     pub(super) rate: f64,
     pub(super) lowest: f64,
     pub(super) failed: u64,
@@ -32,7 +32,8 @@ pub(super) struct Column {
     pub(super) p99_ms: f64,
 }
 
-/// A run over time: its faults above what clients saw. Nothing where nobody measured load.
+/// Renders a run's faults, throughput and latency over time. Renders nothing if the run measured no
+/// load.
 pub(super) fn timeline(run: &RunRecord) -> Markup {
     if run.load.is_empty() {
         return html! {};
@@ -65,7 +66,7 @@ fn id(run: &RunRecord) -> String {
     format!("run-{}-{}", run.started_unix_ms, run.took_ms)
 }
 
-/// Faults of our own groups by their names: those of a group beside ours are none of this curve's.
+/// Groups faults by name, excluding faults injected into etcd.
 fn lanes(faults: &[FaultRecord]) -> Vec<(&str, Vec<&FaultRecord>)> {
     let mut lanes: Vec<(&str, Vec<&FaultRecord>)> = Vec::new();
     let ours =
@@ -81,13 +82,13 @@ fn lanes(faults: &[FaultRecord]) -> Vec<(&str, Vec<&FaultRecord>)> {
 
 fn lane(name: &str, faults: &[&FaultRecord], (time, top): (&Axis, f64)) -> Markup {
     html! {
-        text.name x=(place(LEFT - 8.0)) y=(place(top + LANE * 0.7)) text-anchor="end" { (name) }
-        line.lane x1=(place(LEFT)) x2=(place(RIGHT)) y1=(place(top + LANE / 2.0)) y2=(place(top + LANE / 2.0)) {}
+        text.name x=(coordinate(LEFT - 8.0)) y=(coordinate(top + LANE * 0.7)) text-anchor="end" { (name) }
+        line.lane x1=(coordinate(LEFT)) x2=(coordinate(RIGHT)) y1=(coordinate(top + LANE / 2.0)) y2=(coordinate(top + LANE / 2.0)) {}
         @for fault in faults {
             @let from = time.at(fault.from_ms as f64);
             @let until = fault.until_ms.map_or(from, |until| time.at(until as f64));
-            rect.fault.(word(fault.injection)) x=(place(from)) y=(place(top + 3.0))
-                width=(place((until - from).max(2.5))) height=(place(LANE - 6.0)) rx="2" {
+            rect.fault.(word(fault.injection)) x=(coordinate(from)) y=(coordinate(top + 3.0))
+                width=(coordinate((until - from).max(2.5))) height=(coordinate(LANE - 6.0)) rx="2" {
                 title {
                     (name) " " (word(fault.injection)) " at " (duration(fault.from_ms)) ": "
                     (fault.targets.join(", "))
@@ -98,7 +99,7 @@ fn lane(name: &str, faults: &[&FaultRecord], (time, top): (&Axis, f64)) -> Marku
     }
 }
 
-/// As it is called on the page.
+/// Returns the label for an injection outcome.
 pub(super) fn word(injection: Injection) -> &'static str {
     match injection {
         Injection::Injected => "injected",
@@ -154,11 +155,11 @@ fn throughput(columns: &[Option<Column>], time: &Axis, (bottom, top): (f64, f64)
         path(&points.collect::<Vec<_>>())
     };
     html! {
-        (grid(&rates, "writes a second", "mean; thin: worst slice", number_of))
+        (grid(&rates, "writes per second", "mean; thin: worst slice", number_of))
         path.lowest d=(line(|column| column.lowest)) {}
         path.rate d=(line(|column| column.rate)) {}
         @for column in columns.iter().flatten().filter(|column| column.failed > 0) {
-            text.failed x=(place(time.at(column.at_ms))) y=(place(bottom - 4.0)) text-anchor="middle" {
+            text.failed x=(coordinate(time.at(column.at_ms))) y=(coordinate(bottom - 4.0)) text-anchor="middle" {
                 title { (number(column.failed)) " calls failed" } "✘"
             }
         }
@@ -186,30 +187,30 @@ fn number_of(tick: f64) -> String {
     if tick >= 1_000.0 { format!("{}k", tick / 1_000.0) } else { format!("{tick}") }
 }
 
-/// The lines behind a curve, with its name.
-pub(super) fn grid(axis: &Axis, name: &str, hint: &str, tell: impl Fn(f64) -> String) -> Markup {
+/// Renders a chart's grid lines, tick labels and title.
+pub(super) fn grid(axis: &Axis, name: &str, hint: &str, label: impl Fn(f64) -> String) -> Markup {
     html! {
         @for tick in axis.ticks(4.0) {
-            line.grid x1=(place(LEFT)) x2=(place(RIGHT)) y1=(place(axis.at(tick))) y2=(place(axis.at(tick))) {}
-            text.tick x=(place(LEFT - 8.0)) y=(place(axis.at(tick) + 4.0)) text-anchor="end" { (tell(tick)) }
+            line.grid x1=(coordinate(LEFT)) x2=(coordinate(RIGHT)) y1=(coordinate(axis.at(tick))) y2=(coordinate(axis.at(tick))) {}
+            text.tick x=(coordinate(LEFT - 8.0)) y=(coordinate(axis.at(tick) + 4.0)) text-anchor="end" { (label(tick)) }
         }
-        text.name x="4" y=(place(axis.to + 14.0)) { (name) }
-        text.tick x="4" y=(place(axis.to + 30.0)) { (hint) }
+        text.name x="4" y=(coordinate(axis.to + 14.0)) { (name) }
+        text.tick x="4" y=(coordinate(axis.to + 30.0)) { (hint) }
     }
 }
 
 fn time_axis(time: &Axis, bottom: f64) -> Markup {
     html! {
         @for tick in time.ticks(8.0) {
-            line.grid x1=(place(time.at(tick))) x2=(place(time.at(tick))) y1="0" y2=(place(bottom)) {}
-            text.tick x=(place(time.at(tick))) y=(place(bottom + 15.0)) text-anchor="middle" {
+            line.grid x1=(coordinate(time.at(tick))) x2=(coordinate(time.at(tick))) y1="0" y2=(coordinate(bottom)) {}
+            text.tick x=(coordinate(time.at(tick))) y=(coordinate(bottom + 15.0)) text-anchor="middle" {
                 (seconds(tick))
             }
         }
     }
 }
 
-/// Milliseconds on a time axis.
+/// Formats milliseconds as a time axis label.
 pub(super) fn seconds(ms: f64) -> String {
     if ms.abs() >= 120_000.0 {
         format!("{:.1} min", ms / 60_000.0)
@@ -222,9 +223,8 @@ pub(super) fn seconds(ms: f64) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a second without an answer would vanish among the ones around it.
     #[test]
-    fn the_worst_slice_survives_the_summary() {
+    fn timeline_column_keeps_its_lowest_throughput_slice() {
         let point = |at_ms, acknowledged| LoadPoint {
             at_ms,
             length_ms: 100,
@@ -239,7 +239,7 @@ mod tests {
         let hit = columns[150].unwrap();
         assert!((hit.lowest, hit.rate) == (0.0, 250.0), "{hit:?}");
         assert!((columns[149].unwrap().lowest - 500.0).abs() < 1e-9);
-        // Nobody measured the first half.
+        // The first half of this run has no measurements.
         let late = super::columns(&load[400..], 80_000);
         assert_eq!((late[10], late[300].map(|column| column.rate)), (None, Some(500.0)));
     }

@@ -2,7 +2,7 @@ use std::{fs, io, path::Path};
 
 use clap::ValueEnum;
 
-/// Which cloud a fake one speaks like, and by which API the group buys there.
+/// The cloud API that the fake cloud emulates and the group uses to launch instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum CloudApi {
     /// The HTTP provider protocol
@@ -17,7 +17,8 @@ pub enum CloudApi {
 }
 
 impl CloudApi {
-    /// The keys of a provider in a configuration; `{cloud}` stands for the fake cloud's `host:port`.
+    /// Returns the provider's configuration keys. `{cloud}` is a placeholder for the fake cloud's
+    /// `host:port`.
     pub fn provider(self) -> &'static str {
         match self {
             Self::Http => "type: http, url: 'http://{cloud}'",
@@ -34,7 +35,7 @@ impl CloudApi {
         }
     }
 
-    /// What the fake cloud is started with.
+    /// Returns the fake cloud's command-line arguments for this API.
     pub fn arguments(self) -> [String; 2] {
         let name = match self {
             Self::Http => "http",
@@ -45,7 +46,7 @@ impl CloudApi {
         ["--dialect".to_owned(), name.to_owned()]
     }
 
-    /// The credentials in each replica's environment.
+    /// Returns the dummy credentials to set in each replica's environment.
     pub fn environment(self) -> Vec<(String, String)> {
         let variables = match self {
             Self::Http | Self::Gcp => &[][..],
@@ -55,12 +56,12 @@ impl CloudApi {
         variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
-    /// The first lines of the sections that follow `cluster` in a configuration: the group's key for machines that it buys, kept in
-    /// `folder`, and a name of an SSH key, which some clouds ask for.
+    /// Writes a join key into `folder` and returns the configuration lines that follow `cluster`:
+    /// the join key path, and an SSH key name, which some clouds require.
     ///
     /// # Errors
     ///
-    /// The key cannot be written.
+    /// Fails if the key cannot be written.
     pub fn sections(folder: &Path) -> io::Result<String> {
         let key = folder.join("join.key");
         fs::write(&key, format!("{}\n", "5a".repeat(32)))?;

@@ -10,53 +10,52 @@ use tempfile::TempDir;
 
 use super::{
     GroupOptions, Process, ReplicaPaths, free_ports,
-    links::{Links, Party},
+    links::{LinkEndpoint, Links},
 };
-use crate::{error::ChaosError, host::Host, shim::Board};
+use crate::{error::ChaosError, host::Host, shim::FaultControls};
 
-/// How long a new group may take until every replica serves. Far above what it takes: machines are busy.
+/// Timeout for a new group to become ready. Generous, because test machines are busy.
 const START_LIMIT: Duration = Duration::from_secs(60);
 
-/// How long a replica may take to stop after SIGTERM.
+/// Timeout for a replica to exit after SIGTERM.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 
-/// Replicas that a group can come to have.
-pub(super) const MOST_REPLICAS: usize = 9;
+/// Maximum number of replicas in a group.
+pub(super) const MAX_REPLICAS: usize = 9;
 
-/// The replicas of one group, each a process, and their fake cloud. All of it ends with this value.
+/// A group's replica processes and fake cloud, which are all killed on drop.
 pub struct Group {
     pub(super) host: Host,
     pub(super) options: GroupOptions,
     directory: Directory,
-    /// Two for each replica that there may come to be, and the fake cloud's; then as many for proxies.
+    /// Two ports per possible replica and one for the fake cloud, then the same for proxies.
     pub(super) ports: Vec<u16>,
     pub(super) members: Vec<Member>,
     cloud: Option<Process>,
     pub(super) links: Option<Links>,
 }
 
-/// A replica: where it lies, its process, and clients of it alone.
+/// A replica's paths, process and dedicated clients.
 pub(super) struct Member {
-    pub(super) place: ReplicaPaths,
+    pub(super) paths: ReplicaPaths,
     pub(super) process: Process,
     pub(super) client: Client,
-    /// The way past all proxies.
+    /// A client that bypasses the proxies.
     pub(super) probe: Client,
-    board: Option<Board>,
+    board: Option<FaultControls>,
 }
 
-/// Where the group lies.
+/// The directory that holds the group's files.
 enum Directory {
     Given(PathBuf),
     Temporary(TempDir),
 }
 
 impl Group {
-    /// Starts a group and waits until every replica serves.
+    /// Starts a group and waits until every replica is ready.
     ///
     /// # Errors
-    ///
-    /// If a process does not start, or the group does not serve within a minute.
+    /// Fails if a process does not start or the group is not ready within a minute.
     pub async fn start(host: &Host, options: GroupOptions) -> Result<Self, ChaosError> {
         let mut group = Self::lay_out(host, options)?;
         for index in 0..group.len() {
@@ -66,15 +65,14 @@ impl Group {
         Ok(group)
     }
 
-    /// Writes the configuration of a group and starts nothing but its fake cloud.
+    /// Writes a group's configuration and starts its fake cloud, but no replicas.
     ///
     /// # Errors
-    ///
-    /// If the files cannot be written or there are no free ports.
+    /// Fails if the files cannot be written or there are no free ports.
     pub fn lay_out(host: &Host, options: GroupOptions) -> Result<Self, ChaosError> {
         let directory = Directory::claim(options.directory.clone())
-            .map_err(ChaosError::system("make the directory of the group"))?;
-        let ports = free_ports(2 * (2 * MOST_REPLICAS + 1));
+            .map_err(ChaosError::system("create the group's directory"))?;
+        let ports = free_ports(2 * (2 * MAX_REPLICAS + 1));
         let ports = ports.map_err(ChaosError::system("find free ports"))?;
         let replicas = options.replicas;
         let mut group = Self {
@@ -87,9 +85,9 @@ impl Group {
             links: None,
         };
         group.start_links()?;
-        let initial: Vec<_> = (1..=replicas).map(|number| group.place(number)).collect();
-        for place in initial.clone() {
-            group.admit(place, &initial)?;
+        let initial: Vec<_> = (1..=replicas).map(|number| group.paths(number)).collect();
+        for paths in initial.clone() {
+            group.admit(paths, &initial)?;
         }
         if group.options.cloud.is_some() {
             group.start_cloud()?;
@@ -97,143 +95,138 @@ impl Group {
         Ok(group)
     }
 
-    /// Number of replicas, running or not.
+    /// Returns the number of replicas, including stopped ones.
     pub fn len(&self) -> usize {
         self.members.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the group has no replicas.
     pub fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
 
-    /// Where the replica called `r<number>` is to be and lie.
-    fn place(&self, number: usize) -> ReplicaPaths {
+    /// Returns the addresses and paths of the replica named `r<number>`.
+    fn paths(&self, number: usize) -> ReplicaPaths {
         let at = 2 * (number - 1);
-        let place =
+        let paths =
             ReplicaPaths::new(&self.directory.path(), number, (self.ports[at], self.ports[at + 1]));
         if self.links.is_none() {
-            return place;
+            return paths;
         }
-        let at = at + 2 * MOST_REPLICAS + 1;
-        place.behind((self.ports[at], self.ports[at + 1]))
+        let at = at + 2 * MAX_REPLICAS + 1;
+        paths.behind((self.ports[at], self.ports[at + 1]))
     }
 
-    /// Where clients reach all replicas, `host:port`.
+    /// Returns the `host:port` at which clients reach each replica.
     pub fn addresses(&self) -> Vec<String> {
-        self.members.iter().map(|member| member.place.reach.clone()).collect()
+        self.members.iter().map(|member| member.paths.reach.clone()).collect()
     }
 
-    /// The name of replica `index`.
+    /// Returns the name of replica `index`.
     pub fn name(&self, index: usize) -> &str {
-        &self.members[index].place.name
+        &self.members[index].paths.name
     }
 
-    /// Where replica `index` listens for clients.
+    /// Returns the client listen address of replica `index`.
     pub fn address(&self, index: usize) -> &str {
-        &self.members[index].place.address
+        &self.members[index].paths.address
     }
 
-    /// The address of replica `index` for its peers.
+    /// Returns the address at which peers reach replica `index`.
     pub fn peer_address(&self, index: usize) -> &str {
-        &self.members[index].place.peer_reach
+        &self.members[index].paths.peer_reach
     }
 
-    /// The process id of replica `index`; none if it does not run.
+    /// Returns the process ID of replica `index`, or `None` if it is not running.
     pub fn process_id(&self, index: usize) -> Option<u32> {
         self.members[index].process.id()
     }
 
-    /// Resident memory of replica `index`, bytes.
+    /// Returns the resident memory of replica `index`, in bytes.
     ///
     /// # Errors
-    ///
-    /// If it does not run.
+    /// Fails if the replica is not running.
     pub fn resident_bytes(&self, index: usize) -> Result<u64, ChaosError> {
         self.members[index].process.resident_bytes()
     }
 
-    /// The process of replica `index`.
+    /// Returns the process of replica `index`.
     pub(crate) fn process(&self, index: usize) -> &Process {
         &self.members[index].process
     }
 
-    /// What replica `index` prints.
+    /// Returns the path of the log file of replica `index`.
     pub fn log(&self, index: usize) -> PathBuf {
         self.members[index].process.log().to_owned()
     }
 
-    /// The levers on the disk and the clock of replica `index`; none without a shim.
-    pub fn board(&self, index: usize) -> Option<&Board> {
+    /// Returns the disk and clock fault controls of replica `index`, if the shim is loaded.
+    pub fn board(&self, index: usize) -> Option<&FaultControls> {
         self.members[index].board.as_ref()
     }
 
-    /// The data directory of replica `index`.
+    /// Returns the data directory of replica `index`.
     pub fn data_dir(&self, index: usize) -> PathBuf {
-        self.members[index].place.data_dir.clone()
+        self.members[index].paths.data_dir.clone()
     }
 
-    /// Where all files of the group lie.
+    /// Returns the directory that holds all of the group's files.
     pub fn directory(&self) -> PathBuf {
         self.directory.path()
     }
 
-    /// A client that balances over all replicas.
+    /// Returns a client that balances across all replicas.
     ///
     /// # Errors
-    ///
-    /// Never for addresses of our own.
+    /// Fails if a replica address is invalid.
     pub fn client(&self) -> Result<Client, ChaosError> {
         self.host.client(&self.addresses())
     }
 
-    /// A client of replica `index` alone, which goes the way that all clients go.
+    /// Returns a client that connects only to replica `index`, through its proxy if any.
     pub fn client_of(&self, index: usize) -> Client {
         self.members[index].client.clone()
     }
 
-    /// The fake cloud's `host:port`.
+    /// Returns the fake cloud's `host:port`.
     pub fn cloud_address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports[2 * MOST_REPLICAS])
+        format!("127.0.0.1:{}", self.ports[2 * MAX_REPLICAS])
     }
 
     /// Starts replica `index`.
     ///
     /// # Errors
-    ///
-    /// If it runs already or cannot be started.
+    /// Fails if the replica is already running or cannot be started.
     pub fn start_replica(&mut self, index: usize) -> Result<(), ChaosError> {
         self.members[index].process.start()?;
-        self.enter(self.process_id(index), Party::Replica(index));
+        self.enter(self.process_id(index), LinkEndpoint::Replica(index));
         Ok(())
     }
 
-    /// Has replica `index` run another program from its next start on.
+    /// Sets the binary that replica `index` runs from its next start.
     pub fn run_from(&mut self, index: usize, program: &Path) {
         self.members[index].process.run_from(program);
     }
 
-    /// Has replica `index` run with other environment variables from its next start on; an empty value removes one.
+    /// Sets environment variables for the next start of replica `index`. Empty values unset.
     pub fn set_environment(&mut self, index: usize, variables: &[(String, String)]) {
         self.members[index].process.set_environment(variables);
     }
 
-    /// Has replica `index` write a snapshot every so many entries from its next start on, or as often as usual.
+    /// Sets the snapshot interval for the next start of replica `index`; `None` is the default.
     ///
     /// # Errors
-    ///
-    /// If its configuration cannot be written.
+    /// Fails if the configuration cannot be written.
     pub fn set_snapshot_every(&self, index: usize, entries: Option<u64>) -> Result<(), ChaosError> {
-        let place = &self.members[index].place;
-        let what = format!("change the configuration of {}", place.name);
-        place.set_snapshot_every(entries).map_err(ChaosError::system(what))
+        let paths = &self.members[index].paths;
+        let what = format!("change the configuration of {}", paths.name);
+        paths.set_snapshot_every(entries).map_err(ChaosError::system(what))
     }
 
-    /// Ends replica `index` with SIGKILL.
+    /// Kills replica `index` with SIGKILL.
     ///
     /// # Errors
-    ///
-    /// If it does not run.
+    /// Fails if the replica is not running.
     pub async fn kill(&mut self, index: usize) -> Result<(), ChaosError> {
         self.members[index].process.kill().await
     }
@@ -241,8 +234,7 @@ impl Group {
     /// Stops replica `index` with SIGTERM.
     ///
     /// # Errors
-    ///
-    /// If it does not run, does not stop, or does not end with code 0.
+    /// Fails if the replica is not running, does not stop, or exits with a nonzero code.
     pub async fn terminate(&mut self, index: usize) -> Result<(), ChaosError> {
         let process = &mut self.members[index].process;
         let how = process.terminate(&self.host, STOP_LIMIT).await?;
@@ -253,69 +245,64 @@ impl Group {
         Err(ChaosError::Ended { name, how, log })
     }
 
-    /// Stops replica `index` from running until [`Group::resume`].
+    /// Pauses replica `index` until [`Group::resume`] is called.
     ///
     /// # Errors
-    ///
-    /// If it does not run.
+    /// Fails if the replica is not running.
     pub fn pause(&self, index: usize) -> Result<(), ChaosError> {
         self.members[index].process.pause()
     }
 
-    /// Lets replica `index` run again.
+    /// Resumes the paused replica `index`.
     ///
     /// # Errors
-    ///
-    /// If it does not run.
+    /// Fails if the replica is not running.
     pub fn resume(&self, index: usize) -> Result<(), ChaosError> {
         self.members[index].process.resume()
     }
 
-    /// Removes all data of replica `index`, which must not run.
+    /// Removes all data of replica `index`, which must be stopped.
     ///
     /// # Errors
-    ///
-    /// If the files cannot be removed.
+    /// Fails if the files cannot be removed.
     pub fn wipe(&self, index: usize) -> Result<(), ChaosError> {
-        let place = &self.members[index].place;
-        let forget = |()| self.board(index).map_or(Ok(()), Board::forget);
-        let removed = fs::remove_dir_all(&place.data_dir).and_then(forget);
-        removed.map_err(ChaosError::system(format!("wipe {}", place.name)))
+        let paths = &self.members[index].paths;
+        let forget = |()| self.board(index).map_or(Ok(()), FaultControls::forget);
+        let removed = fs::remove_dir_all(&paths.data_dir).and_then(forget);
+        removed.map_err(ChaosError::system(format!("wipe {}", paths.name)))
     }
 
-    /// Starts a further replica that waits to be added to the group; answers its index.
+    /// Starts an extra replica that waits to be added to the group, and returns its index.
     ///
     /// # Errors
-    ///
-    /// If it cannot be started.
+    /// Fails if the replica cannot be started.
     pub fn start_another(&mut self) -> Result<usize, ChaosError> {
         let index = self.members.len();
-        self.admit(self.place(index + 1), &[])?;
+        self.admit(self.paths(index + 1), &[])?;
         self.start_replica(index)?;
         Ok(index)
     }
 
-    /// Ends the last replica and takes it off this list; that the group forgets it too is the caller's part.
+    /// Kills the last replica and stops tracking it. The caller must remove it from Raft.
     pub fn retire_last(&mut self) {
         self.members.pop();
     }
 
-    /// Fails if a process of the group has ended by itself.
+    /// Checks that no process of the group has exited unexpectedly.
     ///
     /// # Errors
-    ///
-    /// How it ended, with the end of its log.
+    /// Returns the exit status and log tail of the first such process.
     pub fn check_running(&mut self) -> Result<(), ChaosError> {
         let processes = self.members.iter_mut().map(|member| &mut member.process);
         processes.chain(&mut self.cloud).try_for_each(Process::check_running)
     }
 
-    /// The first replica whose process has ended by itself.
+    /// Returns the index of the first replica that has exited unexpectedly.
     pub fn ended(&mut self) -> Option<usize> {
         self.members.iter_mut().position(|member| member.process.check_running().is_err())
     }
 
-    /// Leaves the files of a temporary directory where they are, and answers where.
+    /// Prevents the group's temporary directory from being deleted, and returns its path.
     pub fn keep_files(&mut self) -> PathBuf {
         if let Directory::Temporary(directory) = &mut self.directory {
             directory.disable_cleanup(true);
@@ -323,22 +310,22 @@ impl Group {
         self.directory.path()
     }
 
-    fn admit(&mut self, place: ReplicaPaths, initial: &[ReplicaPaths]) -> Result<(), ChaosError> {
-        let written = place.write_config(initial, &self.options.fleet, &self.cloud_reach());
-        written.map_err(ChaosError::system(format!("write {}", place.config.display())))?;
+    fn admit(&mut self, paths: ReplicaPaths, initial: &[ReplicaPaths]) -> Result<(), ChaosError> {
+        let written = paths.write_config(initial, &self.options.fleet, &self.cloud_reach());
+        written.map_err(ChaosError::system(format!("write {}", paths.config.display())))?;
         let arguments = ["server", "--exit-with-parent", "--config"].map(str::to_owned);
-        let arguments = arguments.into_iter().chain([place.config.display().to_string()]);
-        let (name, program) = (&place.name, &self.options.program);
+        let arguments = arguments.into_iter().chain([paths.config.display().to_string()]);
+        let (name, program) = (&paths.name, &self.options.program);
         let shim = self.options.shim.as_ref();
-        let board = shim.map(|shim| shim.board(&self.directory.path(), &place)).transpose()?;
+        let board = shim.map(|shim| shim.board(&self.directory.path(), &paths)).transpose()?;
         let mut environment = self.options.environment.clone();
-        environment.extend(board.iter().flat_map(Board::environment));
-        let process = Process::new(name, program, arguments.collect(), place.log.clone())
+        environment.extend(board.iter().flat_map(FaultControls::environment));
+        let process = Process::new(name, program, arguments.collect(), paths.log.clone())
             .with_environment(environment);
-        let client = self.host.client(std::slice::from_ref(&place.reach))?;
-        let probe = self.host.client(std::slice::from_ref(&place.address))?;
-        self.open_links(self.members.len(), &place)?;
-        self.members.push(Member { place, process, client, probe, board });
+        let client = self.host.client(std::slice::from_ref(&paths.reach))?;
+        let probe = self.host.client(std::slice::from_ref(&paths.address))?;
+        self.open_links(self.members.len(), &paths)?;
+        self.members.push(Member { paths, process, client, probe, board });
         Ok(())
     }
 
@@ -355,7 +342,7 @@ impl Group {
         let log = directory.join("fake-cloud.log");
         let mut process = Process::new("fake cloud", &self.options.program, arguments, log);
         process.start()?;
-        self.enter(process.id(), Party::Nodes);
+        self.enter(process.id(), LinkEndpoint::Nodes);
         self.cloud = Some(process);
         Ok(())
     }
@@ -365,7 +352,7 @@ impl Drop for Group {
     fn drop(&mut self) {
         if thread::panicking() {
             let kept = self.keep_files();
-            // Where a test failed, its logs are wanted; stderr is where the failure is told too.
+            // The logs are needed to debug a failed test, so their path goes next to the panic.
             eprintln!("the group's files are kept in {}", kept.display());
         }
     }

@@ -1,4 +1,5 @@
-//! A plain HTTP/1.1 call over a connection of its own, for probes and the fake cloud's levers.
+//! A minimal HTTP client with one connection per request, for probes and the fake cloud's fault
+//! API.
 
 use std::time::Duration;
 
@@ -9,23 +10,23 @@ use tokio::{
 
 use crate::host::Host;
 
-/// The longest answer that is read, bytes.
-const LONGEST: u64 = 16 << 20;
+/// Maximum response size, in bytes.
+const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 
-/// What was answered.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answer {
     /// The status code.
     pub status: u16,
-    /// The body, without what no UTF-8 can hold.
+    /// The body, with invalid UTF-8 replaced.
     pub body: String,
 }
 
-/// Gets `path` from `address`, `host:port`, within `limit`.
+/// Sends a GET request for `path` to `address` (`host:port`), with timeout `limit`.
 ///
 /// # Errors
 ///
-/// Why there is no answer, for people.
+/// Returns a message if there is no valid response.
 pub async fn get(
     host: &Host,
     address: &str,
@@ -35,11 +36,12 @@ pub async fn get(
     call(host, address, ("GET", path, ""), limit).await
 }
 
-/// Posts a JSON `body` to `path` at `address`, `host:port`, within `limit`.
+/// Sends a POST request with a JSON `body` to `path` at `address` (`host:port`), with timeout
+/// `limit`.
 ///
 /// # Errors
 ///
-/// Why there is no answer, for people.
+/// Returns a message if there is no valid response.
 pub async fn post(
     host: &Host,
     address: &str,
@@ -49,11 +51,12 @@ pub async fn post(
     call(host, address, ("POST", path, body), limit).await
 }
 
-/// Puts a JSON `body` to `path` at `address`, `host:port`, within `limit`.
+/// Sends a PUT request with a JSON `body` to `path` at `address` (`host:port`), with timeout
+/// `limit`.
 ///
 /// # Errors
 ///
-/// Why there is no answer, for people.
+/// Returns a message if there is no valid response.
 pub async fn put(
     host: &Host,
     address: &str,
@@ -79,14 +82,15 @@ async fn call(
         stream.write_all(head.as_bytes()).await?;
         stream.write_all(body.as_bytes()).await?;
         let mut answer = Vec::new();
-        stream.take(LONGEST).read_to_end(&mut answer).await?;
+        stream.take(MAX_RESPONSE_BYTES).read_to_end(&mut answer).await?;
         Ok(answer)
     };
     let answer = host.clock.timeout(limit, exchange).await;
-    let answer = answer.map_err(|_| format!("no answer from {address}{path} within {limit:?}"))?;
+    let answer =
+        answer.map_err(|_| format!("no response from {address}{path} within {limit:?}"))?;
     let answer = answer.map_err(|error: std::io::Error| format!("{address}{path}: {error}"))?;
     read(&String::from_utf8_lossy(&answer))
-        .ok_or_else(|| format!("{address}{path} answered no HTTP"))
+        .ok_or_else(|| format!("{address}{path} did not return a valid HTTP response"))
 }
 
 fn read(answer: &str) -> Option<Answer> {
@@ -99,9 +103,8 @@ fn read(answer: &str) -> Option<Answer> {
 mod tests {
     use super::*;
 
-    /// Without it a replica that refuses could be taken for one that is ready.
     #[test]
-    fn status_and_body_are_read() {
+    fn http_response_parser_extracts_status_and_body() {
         let answer = read("HTTP/1.1 503 Service Unavailable\r\na: b\r\n\r\nnot ready\n").unwrap();
         assert_eq!(answer, Answer { status: 503, body: "not ready\n".to_owned() });
         assert_eq!(read("hello\r\n\r\n"), None);

@@ -1,18 +1,18 @@
-//! Processes on this machine. A harness ends what it started and nothing else.
+//! Manages local test processes. The harness stops only processes that it started.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`Group`] (`group`, `watch`) | replicas of one group and their fake cloud: struck, wiped, started again, watched |
-//! | [`GroupOptions`], [`FleetFile`] (`options`) | which group |
-//! | [`Process`] (`process`) | one process |
-//! | [`Agents`], [`Agent`] (`agents`) | real agents, each behind proxies |
-//! | [`CloudApi`] (`cloud_api`) | which cloud the fake one speaks like |
-//! | [`Proxy`], [`Exchange`] (`proxy`) | loses answers, is cut, and sees what goes through |
-//! | [`links`] | the network between all of them: cut, slowed and held by direction |
-//! | `network`, `membership` | a group's part in that; replicas that join and leave |
-//! | `replica_paths` | ports, files and configuration of a replica |
-//! | [`http`] | a plain HTTP/1.1 call, for probes |
-//! | [`free_ports`], [`navarch_program`], [`named_program`] | where to listen; what to run |
+//! | [`Group`] (`group`, `watch`) | a group's replicas and fake cloud: start, kill, wipe, restart and monitor |
+//! | [`GroupOptions`], [`FleetFile`] (`options`) | the group's configuration |
+//! | [`Process`] (`process`) | one child process |
+//! | [`Agents`], [`Agent`] (`agents`) | real agents that connect through proxies |
+//! | [`CloudApi`] (`cloud_api`) | the API that the fake cloud emulates |
+//! | [`Proxy`], [`Exchange`] (`proxy`) | a proxy that drops responses, blocks traffic and inspects calls |
+//! | [`links`] | proxies between all processes that block or delay traffic per direction |
+//! | `network`, `membership` | a group's proxies; adding and removing replicas |
+//! | `replica_paths` | a replica's ports, files and configuration |
+//! | [`http`] | a minimal HTTP client for probes |
+//! | [`free_ports`], [`navarch_program`], [`named_program`] | finding free ports and binaries |
 
 mod agents;
 mod cloud_api;
@@ -36,6 +36,6 @@ pub use options::{FleetFile, GroupOptions};
 pub use ports::free_ports;
 pub use process::{Process, log_tail};
 pub use program::{named_program, navarch_program};
-pub use proxy::{Exchange, Proxy, Witness};
+pub use proxy::{CallObserver, Exchange, Proxy};
 pub use replica_paths::ReplicaPaths;
 pub use watch::GroupView;

@@ -2,30 +2,31 @@ use std::path::PathBuf;
 
 use crate::shim::Shim;
 
-/// A group that is to be started.
+/// Options for starting a group of replica processes.
 #[derive(Clone, Debug)]
 pub struct GroupOptions {
-    /// The `navarch` binary.
+    /// The path of the `navarch` binary.
     pub program: PathBuf,
-    /// Where everything lies, on the disk that is to be tried; none: a temporary directory, which goes with
-    /// the group unless a test fails.
+    /// The directory for all files, on the disk under test. `None` uses a temporary directory,
+    /// which is deleted with the group unless a test fails.
     pub directory: Option<PathBuf>,
-    /// Replicas of the new group.
+    /// The initial number of replicas.
     pub replicas: usize,
-    /// What the fleet is to be.
+    /// The fleet configuration that all replicas share.
     pub fleet: FleetFile,
-    /// Arguments of a fake cloud, which is started with `Some`, beside those that every one has.
+    /// Extra arguments for the fake cloud, or `None` to run without a fake cloud.
     pub cloud: Option<Vec<String>>,
-    /// Environment variables of the replicas.
+    /// Environment variables for the replicas.
     pub environment: Vec<(String, String)>,
-    /// Whether all calls of and to replicas go through proxies, which can cut and slow each direction of each pair.
+    /// Whether to route all replica traffic through proxies that can block or slow each direction
+    /// of each link.
     pub linked: bool,
-    /// What stands between each replica and its disk and clock, if anything does.
+    /// The library to preload into each replica for disk and clock faults, if any.
     pub shim: Option<Shim>,
 }
 
 impl GroupOptions {
-    /// Three replicas without pools.
+    /// Returns options for three replicas without pools.
     pub fn new(program: PathBuf) -> Self {
         Self {
             program,
@@ -43,15 +44,15 @@ impl GroupOptions {
 /// The part of the configuration files that all replicas share.
 #[derive(Clone, Debug)]
 pub struct FleetFile {
-    /// Lines under `server:`, without their margin.
+    /// Unindented lines for the `server:` section.
     pub server: Vec<String>,
-    /// Further sections; `{cloud}` stands for the fake cloud's `host:port`.
+    /// Additional YAML sections. `{cloud}` is a placeholder for the fake cloud's `host:port`.
     pub sections: String,
 }
 
 impl FleetFile {
-    /// No pools, no node is missed within the hours of a run, and there is room for all that clients register:
-    /// nothing enters the log but what they write.
+    /// Returns a configuration in which only client writes enter the log: it has no pools, a
+    /// heartbeat interval longer than any run, and a very high node limit.
     pub fn quiet() -> Self {
         let server = ["heartbeat_interval: 24h", "max_registered_nodes: 10000000"];
         Self { server: server.map(str::to_owned).to_vec(), sections: String::new() }

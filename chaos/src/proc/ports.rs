@@ -7,20 +7,20 @@ use std::{
 
 use rand::RngExt as _;
 
-/// Below the range from which the kernel takes the ports of outgoing connections: one of those could sit on a
-/// replica's port while the replica is down.
+/// Ports below the kernel's ephemeral range, so that an outgoing connection cannot take a stopped
+/// replica's port.
 const RANGE: Range<u16> = 20_000..32_000;
 
-/// How many ports are tried.
+/// Maximum number of ports to try.
 const TRIES: usize = 1_000;
 
-/// `count` loopback ports that nobody listens on, drawn by chance.
+/// Returns `count` random unused loopback ports.
 ///
 /// # Errors
 ///
-/// If too few are found.
+/// Fails if not enough free ports are found.
 pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
-    // Held until all are found, so that none is found twice.
+    // The listeners stay open until the search ends, so that no port is chosen twice.
     let mut held = BTreeMap::new();
     let mut random = rand::rng();
     for _ in 0..TRIES {
@@ -40,9 +40,8 @@ pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
 mod tests {
     use super::*;
 
-    /// Without it two replicas could be told to listen on one port.
     #[test]
-    fn ports_are_free_and_distinct() {
+    fn free_ports_are_bindable_and_distinct() {
         let mut ports = free_ports(8).unwrap();
         ports.dedup();
         assert_eq!(ports.len(), 8);

@@ -12,10 +12,10 @@ use tokio::process::{Child, ChildStdin, Command};
 
 use crate::{error::ChaosError, host::Host};
 
-/// What is shown of the log of a process that failed, bytes.
+/// Number of bytes shown from the end of a failed process's log.
 const LOG_TAIL: u64 = 4_096;
 
-/// A process that is started, struck and started again. It is killed with this value.
+/// A child process that can be started, signaled and restarted. It is killed on drop.
 pub struct Process {
     name: String,
     program: PathBuf,
@@ -27,52 +27,52 @@ pub struct Process {
 
 struct Running {
     child: Child,
-    /// Replicas end with this pipe, however we end.
+    /// The child's stdin. Replicas exit when this pipe closes, even if the harness crashes.
     _input: Option<ChildStdin>,
 }
 
 impl Process {
-    /// A process that is not started yet; what it prints is appended to `log`.
+    /// Creates a process without starting it. Its output will be appended to `log`.
     pub fn new(name: &str, program: &Path, arguments: Vec<String>, log: PathBuf) -> Self {
         let (name, program) = (name.to_owned(), program.to_owned());
         Self { name, program, arguments, log, environment: Vec::new(), running: None }
     }
 
-    /// The same with further environment variables.
+    /// Sets additional environment variables for the process.
     pub(super) fn with_environment(self, environment: Vec<(String, String)>) -> Self {
         Self { environment, ..self }
     }
 
-    /// What it prints.
+    /// Returns the path of the process's log file.
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// Takes another program from its next start on.
+    /// Sets the binary to run from the next start.
     pub(super) fn run_from(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
     }
 
-    /// Takes other environment variables from its next start on, in the place of those of these names.
+    /// Overrides environment variables from the next start. An empty value removes the variable.
     pub(super) fn set_environment(&mut self, variables: &[(String, String)]) {
         let is_new = |name: &String| variables.iter().any(|(other, _)| other == name);
         self.environment.retain(|(name, _)| !is_new(name));
         self.environment.extend(variables.iter().filter(|(_, value)| !value.is_empty()).cloned());
     }
 
-    /// What it is called.
+    /// Returns the process name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its resident memory, bytes.
+    /// Returns the process's resident memory, in bytes.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the process is not running.
     pub fn resident_bytes(&self) -> Result<u64, ChaosError> {
         let failed = ChaosError::system(format!("read the memory of {}", self.name));
-        let missing = || io::Error::new(io::ErrorKind::NotFound, "it does not run");
+        let missing = || io::Error::new(io::ErrorKind::NotFound, "the process is not running");
         let status = self.id().ok_or_else(missing);
         let status = status.and_then(|id| fs::read_to_string(format!("/proc/{id}/status")));
         let text = status.map_err(failed)?;
@@ -81,11 +81,12 @@ impl Process {
         Ok(kib.unwrap_or(0) * 1_024)
     }
 
-    /// The processor time that its living threads have used. Source: the kernel's `sched-stats.rst`.
+    /// Returns the CPU time used by the process's live threads. Source: the kernel's
+    /// `sched-stats.rst`.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the process is not running.
     pub fn processor_time(&self) -> Result<Duration, ChaosError> {
         let threads = fs::read_dir(format!("/proc/{}/task", self.id().unwrap_or(0)));
         let threads =
@@ -97,15 +98,16 @@ impl Process {
         Ok(Duration::from_nanos(nanos.sum()))
     }
 
-    /// Starts it.
+    /// Starts the process.
     ///
     /// # Errors
     ///
-    /// If it runs already or cannot be started.
+    /// Fails if the process is already running or cannot be started.
     pub fn start(&mut self) -> Result<(), ChaosError> {
         let what = format!("start {} ({})", self.name, self.program.display());
         if self.id().is_some() {
-            let runs = io::Error::new(io::ErrorKind::AlreadyExists, "it runs already");
+            let runs =
+                io::Error::new(io::ErrorKind::AlreadyExists, "the process is already running");
             return Err(ChaosError::system(what)(runs));
         }
         let started = self.spawn();
@@ -117,14 +119,14 @@ impl Process {
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let mut child = Command::new(&self.program)
             .args(&self.arguments)
-            // Who calls us may have a group of their own.
+            // The user's environment may hold tokens for a real group.
             .env_remove("NAVARCH_AUTH_TOKEN")
             .env_remove("NAVARCH_AGENT_TOKEN")
             .envs(self.environment.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // Ctrl-C is for us alone.
+            // A separate process group keeps Ctrl-C from reaching the child.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
@@ -132,65 +134,66 @@ impl Process {
         Ok(Running { child, _input: input })
     }
 
-    /// The id of the running process; none if it does not run.
+    /// Returns the process ID, or `None` if the process is not running.
     pub fn id(&self) -> Option<u32> {
         self.running.as_ref()?.child.id()
     }
 
-    /// Ends it with SIGKILL and waits for its end.
+    /// Sends SIGKILL and waits for the process to exit.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the process is not running.
     pub async fn kill(&mut self) -> Result<(), ChaosError> {
         self.signal(Signal::KILL)?;
         self.wait().await.map(drop)
     }
 
-    /// Asks it to stop, and waits for its end: how it ended, like `ended with code 0`.
+    /// Sends SIGTERM, waits for the process to exit, and returns its status, such as
+    /// `ended with code 0`.
     ///
     /// # Errors
     ///
-    /// If it does not run, or does not end within `limit`.
+    /// Fails if the process is not running or does not exit within `limit`.
     pub async fn terminate(&mut self, host: &Host, limit: Duration) -> Result<String, ChaosError> {
         self.signal(Signal::TERM)?;
         let ended = host.clock.timeout(limit, self.wait()).await;
         ended.unwrap_or_else(|_| {
-            let what = format!("the end of {} after SIGTERM", self.name);
+            let what = format!("exit of {} after SIGTERM", self.name);
             Err(ChaosError::Late { what, limit, last: self.log_tail() })
         })
     }
 
-    /// Stops it from running until [`Process::resume`].
+    /// Pauses the process with SIGSTOP until [`Process::resume`] is called.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the process is not running.
     pub fn pause(&self) -> Result<(), ChaosError> {
         self.signal(Signal::STOP)
     }
 
-    /// Lets it run again.
+    /// Resumes the process with SIGCONT.
     ///
     /// # Errors
     ///
-    /// If it does not run.
+    /// Fails if the process is not running.
     pub fn resume(&self) -> Result<(), ChaosError> {
         self.signal(Signal::CONT)
     }
 
-    /// Fails if the process has ended by itself.
+    /// Checks that the process has not exited unexpectedly.
     ///
     /// # Errors
     ///
-    /// How it ended, with the end of its log.
+    /// Returns the exit status and the end of the log if the process has exited.
     pub fn check_running(&mut self) -> Result<(), ChaosError> {
         let status = match &mut self.running {
             None => None,
             Some(running) => running
                 .child
                 .try_wait()
-                .map_err(ChaosError::system(format!("look after {}", self.name)))?,
+                .map_err(ChaosError::system(format!("check the status of {}", self.name)))?,
         };
         match status {
             None => Ok(()),
@@ -202,17 +205,17 @@ impl Process {
         }
     }
 
-    /// The end of its log.
+    /// Returns the last lines of the process's log.
     pub fn log_tail(&self) -> String {
         log_tail(&self.log)
     }
 
     fn signal(&self, signal: Signal) -> Result<(), ChaosError> {
         let what = format!("signal {}", self.name);
-        // The child has not been waited for, so the id is still its own.
+        // The child has not been reaped, so its process ID cannot have been reused.
         let id = self.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         let Some(id) = id else {
-            let gone = io::Error::new(io::ErrorKind::NotFound, "it does not run");
+            let gone = io::Error::new(io::ErrorKind::NotFound, "the process is not running");
             return Err(ChaosError::system(what)(gone));
         };
         kill_process(id, signal).map_err(|error| ChaosError::system(what)(error.into()))
@@ -237,7 +240,7 @@ fn describe(status: ExitStatus) -> String {
     }
 }
 
-/// The end of a log, for a person who wonders why a process failed.
+/// Returns the last 4 KiB of a log file, for inclusion in error messages.
 pub fn log_tail(path: &Path) -> String {
     let read = || {
         let mut file = File::open(path)?;
@@ -259,25 +262,23 @@ mod tests {
         Process::new("p", Path::new("/bin/sh"), arguments, directory.join("p.log"))
     }
 
-    /// Without it a process that died on its own could be taken for one that we killed.
     #[tokio::test]
-    async fn an_end_of_its_own_is_told_with_the_log() {
+    async fn unexpected_exit_is_reported_with_code_and_log_tail() {
         let host = Host::system();
         let directory = tempfile::tempdir().unwrap();
         let mut process = shell(directory.path(), "echo no room; exit 3");
         process.start().unwrap();
-        let ended = crate::until(&host, "its end", Duration::from_secs(10), || {
+        let ended = crate::until(&host, "process exit", Duration::from_secs(10), || {
             let ended = process.check_running().err();
-            std::future::ready(ended.ok_or_else(|| "it runs".to_owned()))
+            std::future::ready(ended.ok_or_else(|| "still running".to_owned()))
         });
         let text = ended.await.unwrap().to_string();
         assert_eq!(text, "p ended with code 3; the end of its log:\nno room");
-        assert!(process.kill().await.is_err(), "nothing is left to kill");
+        assert!(process.kill().await.is_err(), "killing an exited process must fail");
     }
 
-    /// Without it a paused process would outlive its harness.
     #[tokio::test]
-    async fn a_paused_process_is_killed_and_started_again() {
+    async fn paused_process_can_be_killed_and_restarted() {
         let host = Host::system();
         let directory = tempfile::tempdir().unwrap();
         let mut process =
@@ -287,11 +288,11 @@ mod tests {
         process.pause().unwrap();
         process.kill().await.unwrap();
         process.start().unwrap();
-        let up = crate::until(&host, "its second start", Duration::from_secs(10), || {
+        let up = crate::until(&host, "the second start", Duration::from_secs(10), || {
             let ups = process.log_tail().matches("up").count();
             std::future::ready(if ups == 2 { Ok(()) } else { Err(ups.to_string()) })
         });
-        // The first one may have been paused before it said so.
+        // The first process may have been paused before printing `up`, so this wait may time out.
         drop(host.clock.timeout(Duration::from_millis(300), up).await);
         let ended = process.terminate(&host, Duration::from_secs(10)).await.unwrap();
         assert_eq!(ended, "ended with code 7");

@@ -18,21 +18,23 @@ use tokio::{
 
 use crate::{error::ChaosError, host::Host};
 
-/// One call that went through, with the answer of the replica whether or not that came back.
+/// A call that passed through the proxy, with the replica's result, even if the response was then
+/// dropped.
 #[derive(Clone, Debug)]
 pub struct Exchange {
-    /// The gRPC path.
+    /// The gRPC method path.
     pub path: String,
-    /// The framed request.
+    /// The request body, including its gRPC framing.
     pub request: Bytes,
-    /// Whether the replica answered with status 0.
+    /// Whether the replica returned gRPC status 0 (OK).
     pub accepted: bool,
 }
 
-/// What is told of each call.
-pub type Witness = Arc<dyn Fn(Exchange) + Send + Sync>;
+/// A callback that the proxy invokes for each call.
+pub type CallObserver = Arc<dyn Fn(Exchange) + Send + Sync>;
 
-/// Stands between clients and one replica: loses answers, is cut, and sees all that goes through.
+/// An HTTP/2 proxy in front of one replica that can drop responses, block connections and observe
+/// calls.
 pub struct Proxy {
     address: String,
     shared: Arc<Shared>,
@@ -42,62 +44,66 @@ pub struct Proxy {
 struct Shared {
     target: String,
     cut: watch::Sender<bool>,
-    /// Of each hundred answers so many are lost.
+    /// The percentage of responses to drop.
     lost_percent: AtomicU64,
     passed: AtomicU64,
     lost: AtomicU64,
-    witness: Witness,
-    /// Why the last connection ended badly, for whoever wonders.
-    trouble: Mutex<String>,
+    observer: CallObserver,
+    /// The most recent connection error, for debugging.
+    last_error: Mutex<String>,
 }
 
 impl Proxy {
-    /// Listens for clients of the replica at `target`, `host:port`.
+    /// Starts a proxy for the replica at `target`, given as `host:port`.
     ///
     /// # Errors
     ///
-    /// If there is no port to listen on.
-    pub async fn start(host: &Host, target: &str, witness: Witness) -> Result<Self, ChaosError> {
+    /// Fails if no port can be bound.
+    pub async fn start(
+        host: &Host,
+        target: &str,
+        observer: CallObserver,
+    ) -> Result<Self, ChaosError> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await;
-        let listener = listener.map_err(ChaosError::system("listen for a proxy"))?;
-        let address = listener.local_addr().map_err(ChaosError::system("listen for a proxy"))?;
+        let listener = listener.map_err(ChaosError::system("bind a proxy port"))?;
+        let address = listener.local_addr().map_err(ChaosError::system("bind a proxy port"))?;
         let shared = Arc::new(Shared {
             target: target.to_owned(),
             cut: watch::Sender::new(false),
             lost_percent: AtomicU64::new(0),
             passed: AtomicU64::new(0),
             lost: AtomicU64::new(0),
-            witness,
-            trouble: Mutex::default(),
+            observer,
+            last_error: Mutex::default(),
         });
         let task = host.spawner.spawn("proxy", Arc::clone(&shared).serve(listener));
         Ok(Self { address: address.to_string(), shared, task })
     }
 
-    /// Where clients reach it, `host:port`.
+    /// Returns the proxy's listen address, as `host:port`.
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// Loses so many of each hundred answers from now on.
+    /// Sets the percentage of responses to drop.
     pub fn lose(&self, percent: u64) {
         self.shared.lost_percent.store(percent, Ordering::Relaxed);
     }
 
-    /// Ends all connections and takes none, or takes them again.
+    /// Closes all connections and rejects new ones, or accepts them again if `cut` is false.
     pub fn cut(&self, cut: bool) {
         self.shared.cut.send_replace(cut);
     }
 
-    /// Answers that were passed on, and that were lost.
+    /// Returns the numbers of forwarded and dropped responses.
     pub fn answers(&self) -> (u64, u64) {
         let Shared { passed, lost, .. } = &*self.shared;
         (passed.load(Ordering::Relaxed), lost.load(Ordering::Relaxed))
     }
 
-    /// Why the last connection ended badly; empty: none did.
-    pub fn trouble(&self) -> String {
-        self.shared.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    /// Returns the most recent connection error, or an empty string if there was none.
+    pub fn last_error(&self) -> String {
+        self.shared.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 
@@ -128,13 +134,13 @@ impl Shared {
         tokio::select! {
             _ = cut.wait_for(|cut| *cut) => {}
             ended = self.connection(socket) => if let Err(error) = ended {
-                *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
+                *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
             }
         }
     }
 
     async fn connection(&self, socket: TcpStream) -> Result<(), h2::Error> {
-        // A replica that is gone is gone for its clients, too.
+        // If the replica is down, the client's connection is closed as well.
         let Ok(upstream) = TcpStream::connect(&self.target).await else { return Ok(()) };
         let mut inbound = server::handshake(socket).await?;
         let (calls, upstream) = client::handshake(upstream).await?;
@@ -149,14 +155,14 @@ impl Shared {
                     }
                     None => return Ok(()),
                 },
-                // The replica is gone: so is the client's connection.
+                // The replica closed its connection, so the client's connection is closed too.
                 ended = &mut upstream => return ended,
                 Some(ended) = streams.next() => drop(ended),
             }
         }
     }
 
-    /// One call: all of the request there, all of the answer back, or nothing of it.
+    /// Forwards one complete request, then either forwards or drops the complete response.
     async fn exchange(
         &self,
         request: Request<RecvStream>,
@@ -166,7 +172,7 @@ impl Shared {
         let (mut parts, body) = request.into_parts();
         let path = parts.uri.path().to_owned();
         let (body, _) = gather(body).await?;
-        // Path and target are parts of addresses already.
+        // The path and target come from valid URIs, so parsing cannot fail.
         parts.uri = Uri::try_from(format!("http://{}{path}", self.target)).unwrap_or_default();
         let mut calls = calls.ready().await?;
         let (answer, mut sending) = calls.send_request(Request::from_parts(parts, ()), false)?;
@@ -175,7 +181,7 @@ impl Shared {
         let (answer, trailers) = gather(answer).await?;
         let status = trailers.as_ref().unwrap_or(&head.headers).get("grpc-status");
         let accepted = status.is_some_and(|status| status == "0");
-        (self.witness)(Exchange { path, request: body, accepted });
+        (self.observer)(Exchange { path, request: body, accepted });
         if rand::random_range(0..100) < self.lost_percent.load(Ordering::Relaxed) {
             self.lost.fetch_add(1, Ordering::Relaxed);
             respond.send_reset(Reason::CANCEL);

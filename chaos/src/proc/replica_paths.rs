@@ -6,29 +6,29 @@ use std::{
 
 use super::options::FleetFile;
 
-/// Where a replica is and lies.
+/// A replica's network addresses and file paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaPaths {
-    /// `r1`, `r2`, ...
+    /// The replica name, such as `r1`.
     pub name: String,
-    /// Where it listens for clients, `host:port`.
+    /// The listen address for clients, as `host:port`.
     pub address: String,
-    /// Where it listens for the other replicas, `host:port`.
+    /// The listen address for peers, as `host:port`.
     pub peer_address: String,
-    /// Where clients are told to reach it: there, or at a proxy before it.
+    /// The address advertised to clients: the listen address, or that of its proxy.
     pub reach: String,
-    /// Where the other replicas are told to reach it.
+    /// The address advertised to peers.
     pub peer_reach: String,
-    /// Its log and snapshots.
+    /// The directory for the Raft log and snapshots.
     pub data_dir: PathBuf,
-    /// Its configuration file.
+    /// The replica's configuration file.
     pub config: PathBuf,
-    /// What it prints.
+    /// The file that receives the replica's stdout and stderr.
     pub log: PathBuf,
 }
 
 impl ReplicaPaths {
-    /// The place of replica `number` in `directory`.
+    /// Returns the addresses and paths for replica `number` under `directory`.
     pub(super) fn new(directory: &Path, number: usize, (port, peer_port): (u16, u16)) -> Self {
         let name = format!("r{number}");
         let (address, peer_address) = (local(port), local(peer_port));
@@ -44,13 +44,13 @@ impl ReplicaPaths {
         }
     }
 
-    /// The same, with proxies at two further ports before it.
+    /// Advertises the given proxy ports instead of the listen ports.
     pub(super) fn behind(self, (port, peer_port): (u16, u16)) -> Self {
         Self { reach: local(port), peer_reach: local(peer_port), ..self }
     }
 
-    /// Writes the configuration; `initial` names the replicas of a new group, or none for one that waits to be
-    /// added.
+    /// Writes the replica's configuration. `initial` lists the members of a new group, and is empty
+    /// for a replica that will be added later.
     pub(super) fn write_config(
         &self,
         initial: &[ReplicaPaths],
@@ -60,7 +60,7 @@ impl ReplicaPaths {
         fs::write(&self.config, self.config_text(initial, fleet, cloud))
     }
 
-    /// Has the configuration say how many entries lie between two snapshots, or nothing of it.
+    /// Sets `snapshot_every` in the configuration file, or removes it for `None`.
     pub(super) fn set_snapshot_every(&self, entries: Option<u64>) -> io::Result<()> {
         fs::write(&self.config, with_snapshots(&fs::read_to_string(&self.config)?, entries))
     }
@@ -91,7 +91,7 @@ impl ReplicaPaths {
     }
 }
 
-/// A configuration with `entries` between two snapshots in the place of what it said before.
+/// Returns the configuration `text` with `snapshot_every` set to `entries`, or removed for `None`.
 fn with_snapshots(text: &str, entries: Option<u64>) -> String {
     const KEY: &str = "  snapshot_every:";
     let mut changed = String::new();
@@ -109,7 +109,7 @@ fn local(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
-/// A JSON string is a YAML double-quoted scalar.
+/// Quotes `text` for YAML. A JSON string is a valid YAML double-quoted scalar.
 fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
@@ -118,15 +118,14 @@ fn quoted(text: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Without it the replicas of a run would not start, or not as one group.
     #[test]
-    fn configurations_load() {
+    fn generated_replica_configurations_parse() {
         let directory = Path::new("/tmp/with \"quotes\"");
-        let places = [1, 2, 3]
+        let replicas = [1, 2, 3]
             .map(|port| ReplicaPaths::new(directory, usize::from(port), (port, 100 + port)));
         let sections = "providers:\n  p: {type: http, url: \"http://{cloud}\"}\n".to_owned();
         let fleet = FleetFile { sections, ..FleetFile::quiet() };
-        let text = places[1].config_text(&places, &fleet, "127.0.0.1:7");
+        let text = replicas[1].config_text(&replicas, &fleet, "127.0.0.1:7");
         let config = navarch_config::parse(&text, "test.yaml").expect("loads");
         assert_eq!(config.replica.name, "r2");
         assert_eq!(config.replica.data_dir, directory.join("r2"));
@@ -136,7 +135,7 @@ mod tests {
         let replica = navarch_config::parse(&often, "test.yaml").expect("loads").replica;
         assert_eq!(replica.snapshot_every, Some(60));
         assert_eq!(with_snapshots(&often, None), text);
-        let behind = places[2].clone().behind((13, 113));
+        let behind = replicas[2].clone().behind((13, 113));
         let waits = behind.config_text(&[], &FleetFile::quiet(), "");
         let waits = navarch_config::parse(&waits, "test.yaml").expect("loads").replica;
         assert!(waits.initial_replicas.is_empty());

@@ -7,49 +7,49 @@ use navarch_proto::api;
 use super::{Group, http};
 use crate::{error::ChaosError, wait::until};
 
-/// How long a replica that is looked at may take to answer.
-const LOOK_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout for a status request to one replica.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What one replica says of its group.
+/// One replica's view of its group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupView {
-    /// The cluster's id; empty before there is one.
+    /// The cluster ID, or empty before the group has formed.
     pub cluster_id: String,
-    /// The replica's own id; 0 before it has one.
+    /// The replica's ID, or 0 if it has none yet.
     pub id: u64,
-    /// The term that it knows.
+    /// The replica's current Raft term.
     pub term: u64,
-    /// The leader that it knows; 0: none.
+    /// The ID of the leader known to the replica, or 0 if there is none.
     pub leader_id: u64,
-    /// All replicas that it knows: id, name, whether it is a voter.
+    /// The ID, name and voter flag of each known replica.
     pub replicas: Vec<(u64, String, bool)>,
 }
 
 impl GroupView {
-    /// Whether the replica believes that it leads.
+    /// Returns whether the replica considers itself the leader.
     pub fn leads(&self) -> bool {
         self.leader_id != 0 && self.leader_id == self.id
     }
 }
 
 impl Group {
-    /// What replica `index` says of its group, without asking any other.
+    /// Returns the local view of the group from replica `index`, without consulting the leader.
     ///
     /// # Errors
     ///
-    /// Why it says nothing, for people.
-    pub async fn standing(&self, index: usize) -> Result<GroupView, String> {
-        let options = CallOptions { stale: true, ..CallOptions::within(LOOK_LIMIT) };
+    /// Returns a message if the replica does not respond.
+    pub async fn view(&self, index: usize) -> Result<GroupView, String> {
+        let options = CallOptions { stale: true, ..CallOptions::within(STATUS_TIMEOUT) };
         let request = api::ListReplicasRequest {};
         let answer = self.members[index].probe.call::<ListReplicas>(request, &options).await;
-        let said = answer.map_err(|error| error.to_string())?.message;
-        let own = said.replicas.iter().find(|replica| replica.id == said.answered_by);
+        let response = answer.map_err(|error| error.to_string())?.message;
+        let own = response.replicas.iter().find(|replica| replica.id == response.answered_by);
         Ok(GroupView {
-            cluster_id: said.cluster_id,
-            id: said.answered_by,
+            cluster_id: response.cluster_id,
+            id: response.answered_by,
             term: own.map_or(0, |replica| replica.term),
-            leader_id: said.leader_id,
-            replicas: said
+            leader_id: response.leader_id,
+            replicas: response
                 .replicas
                 .into_iter()
                 .map(|replica| (replica.id, replica.name, replica.voter))
@@ -57,35 +57,35 @@ impl Group {
         })
     }
 
-    /// The status that `/readyz` of replica `index` answers with.
+    /// Returns the `/readyz` response of replica `index`.
     ///
     /// # Errors
     ///
-    /// Why there is no answer, for people.
+    /// Returns a message if the replica does not respond.
     pub async fn readiness(&self, index: usize, limit: Duration) -> Result<http::Answer, String> {
         http::get(&self.host, self.address(index), "/readyz", limit).await
     }
 
-    /// Starts replica `index`, which was ended, and waits until it can serve an up-to-date answer.
+    /// Starts the stopped replica `index` and waits until it is ready.
     ///
     /// # Errors
     ///
-    /// If it cannot be started, ends, or `limit` passes.
+    /// Fails if the replica cannot be started, exits, or is not ready within `limit`.
     pub async fn bring_back(&mut self, index: usize, limit: Duration) -> Result<(), ChaosError> {
         self.start_replica(index)?;
         self.wait_ready(index, limit).await
     }
 
-    /// Waits until replica `index` can serve an up-to-date answer.
+    /// Waits until replica `index` is ready to serve up-to-date reads.
     ///
     /// # Errors
     ///
-    /// If it ends, or `limit` passes.
+    /// Fails if the replica exits or is not ready within `limit`.
     pub async fn wait_ready(&mut self, index: usize, limit: Duration) -> Result<(), ChaosError> {
         let deadline = self.host.clock.now() + limit;
         loop {
             self.members[index].process.check_running()?;
-            let ready = self.readiness(index, LOOK_LIMIT).await;
+            let ready = self.readiness(index, STATUS_TIMEOUT).await;
             if matches!(&ready, Ok(answer) if answer.status == 200) {
                 return Ok(());
             }
@@ -99,16 +99,17 @@ impl Group {
         }
     }
 
-    /// Looks whether replica `index` has ended by itself; if so, it no longer counts as running.
-    pub fn notice_end(&mut self, index: usize) -> Option<ChaosError> {
+    /// Checks whether replica `index` has exited unexpectedly. If so, marks it as stopped and
+    /// returns the error.
+    pub fn check_exited(&mut self, index: usize) -> Option<ChaosError> {
         self.members[index].process.check_running().err()
     }
 
-    /// Waits until every replica can serve an up-to-date answer.
+    /// Waits until every replica is ready to serve up-to-date reads.
     ///
     /// # Errors
     ///
-    /// If one ends, or `limit` passes.
+    /// Fails if a replica exits or is not ready within `limit`.
     pub async fn wait_all_ready(&mut self, limit: Duration) -> Result<(), ChaosError> {
         for index in 0..self.len() {
             self.wait_ready(index, limit).await?;
@@ -116,24 +117,24 @@ impl Group {
         Ok(())
     }
 
-    /// Waits until a replica leads; answers its index. Of several that believe so it is the one of the
-    /// highest term.
+    /// Waits for a leader and returns its index. If several replicas claim leadership, the highest
+    /// term wins.
     ///
     /// # Errors
     ///
-    /// If `limit` passes.
+    /// Fails if there is no leader within `limit`.
     pub async fn leader(&self, limit: Duration) -> Result<usize, ChaosError> {
-        until(&self.host, "a leader", limit, || async {
+        until(&self.host, "leader election", limit, || async {
             let running = (0..self.len()).filter(|&index| self.process_id(index).is_some());
-            let standings =
-                join_all(running.map(|index| async move { (index, self.standing(index).await) }));
-            let standings = standings.await;
-            let leaders = standings
+            let views =
+                join_all(running.map(|index| async move { (index, self.view(index).await) }));
+            let views = views.await;
+            let leaders = views
                 .iter()
-                .filter_map(|(index, standing)| Some((*index, standing.as_ref().ok()?)))
-                .filter(|(_, standing)| standing.leads());
-            let leader = leaders.max_by_key(|(_, standing)| standing.term);
-            leader.map(|(index, _)| index).ok_or_else(|| format!("{standings:?}"))
+                .filter_map(|(index, view)| Some((*index, view.as_ref().ok()?)))
+                .filter(|(_, view)| view.leads());
+            let leader = leaders.max_by_key(|(_, view)| view.term);
+            leader.map(|(index, _)| index).ok_or_else(|| format!("{views:?}"))
         })
         .await
     }

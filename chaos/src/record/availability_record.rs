@@ -3,44 +3,45 @@ use serde::{Deserialize, Serialize};
 use super::AvailabilityTarget;
 use crate::report::Spread;
 
-/// How long a group was away after one kind of fault, over all faults of a run.
+/// A group's downtime after one kind of fault, aggregated over a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct AvailabilityRecord {
-    /// Whose: `navarch`, `etcd`.
+    /// The system under test: `navarch` or `etcd`.
     pub system: String,
     /// The fault: `kill`, `pause`, `isolate`, `transfer`, `rolling-restart`, `rolling-upgrade`.
     pub fault: String,
-    /// The load meanwhile: `idle`, `loaded`.
+    /// The load during the fault: `idle` or `loaded`.
     pub load: String,
-    /// From the fault until another replica began an election.
+    /// The time from the fault until another replica started an election.
     pub detect: Option<Spread>,
-    /// From there until it led.
+    /// The time from the start of the election until a new leader was elected.
     pub elect: Option<Spread>,
-    /// From the fault until a write that began after it was acknowledged: what a client waits. Where the leader hands
-    /// over first, the longest time between two acknowledgements around the fault.
+    /// The client's downtime: the time from the fault until a new write was acknowledged. For a
+    /// graceful leadership transfer, the longest gap between acknowledgments around the fault.
     pub first_write: Spread,
-    /// From the fault until a controller of the new leader had made its first pass.
+    /// The time from the fault until a controller on the new leader completed its first pass.
     pub first_act: Option<Spread>,
-    /// From the fault until clients' throughput was back at nine tenths of what it was before; its count tells after
-    /// how many faults that was seen.
+    /// The time from the fault until throughput returned to 90% of the baseline. Its count is the
+    /// number of faults after which recovery was observed.
     #[serde(default)]
     pub recovery: Option<Spread>,
-    /// The worst tenth of a second after a fault, in percent of the throughput before: the median over all faults.
+    /// The throughput in the worst 100 ms after a fault, as a percentage of the baseline. The value
+    /// is the median over all faults.
     #[serde(default)]
     pub lowest_percent: Option<u64>,
-    /// Calls that failed.
+    /// The number of failed calls.
     pub failed_calls: u64,
-    /// Calls that were acknowledged.
+    /// The number of acknowledged calls.
     pub acknowledged_calls: u64,
 }
 
 impl AvailabilityRecord {
-    /// What is claimed of it; `None`: nothing is.
+    /// Returns the downtime target for this system and fault, if there is one.
     pub fn target(&self) -> Option<AvailabilityTarget> {
         if self.system == "navarch" { AvailabilityTarget::of(&self.fault) } else { None }
     }
 
-    /// Where it misses its target, in words.
+    /// Returns a message for each way in which the record misses its target.
     pub fn misses(&self) -> Vec<String> {
         self.target().map_or_else(Vec::new, |target| target.misses(self))
     }

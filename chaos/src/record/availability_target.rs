@@ -1,24 +1,24 @@
 use super::AvailabilityRecord;
 
-/// What is claimed of the time that a client waits for its first write after a fault.
+/// The target for client downtime after a fault.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct AvailabilityTarget {
-    /// Half of the faults cost no more, milliseconds; `None`: nothing is claimed of them.
+    /// The maximum median downtime in milliseconds, or `None` if there is no target for the median.
     pub p50_ms: Option<f64>,
-    /// None costs more, milliseconds.
+    /// The maximum downtime, in milliseconds.
     pub max_ms: f64,
-    /// Whether no call may fail.
+    /// Whether every call must succeed.
     pub no_failed_call: bool,
 }
 
 impl AvailabilityTarget {
-    /// That of a leader which is killed.
+    /// The target when the leader is killed.
     const KILL: Self = Self { p50_ms: Some(750.0), max_ms: 1_500.0, no_failed_call: false };
 
-    /// That of a leader which hands over before it goes.
+    /// The target when the leader transfers leadership before stopping.
     const HAND_OVER: Self = Self { p50_ms: None, max_ms: 20.0, no_failed_call: true };
 
-    /// What is claimed of `fault`, by its name in an [`AvailabilityRecord`].
+    /// Returns the target for `fault`, named as in an [`AvailabilityRecord`].
     pub fn of(fault: &str) -> Option<Self> {
         match fault {
             "kill" => Some(Self::KILL),
@@ -27,21 +27,22 @@ impl AvailabilityTarget {
         }
     }
 
-    /// In words: `p50 750 ms, max 1500 ms`.
+    /// Formats the target, such as `p50 750 ms, max 1500 ms`.
     pub fn words(&self) -> String {
         let p50 = self.p50_ms.map(|p50| format!("p50 {p50:.0} ms, ")).unwrap_or_default();
         let calls = if self.no_failed_call { ", no failed call" } else { "" };
         format!("{p50}max {:.0} ms{calls}", self.max_ms)
     }
 
-    /// Where `record` misses it, in words.
+    /// Returns a message for each way in which `record` misses this target.
     pub(super) fn misses(&self, record: &AvailabilityRecord) -> Vec<String> {
         let AvailabilityRecord { fault, load, first_write, failed_calls, .. } = record;
         let mut misses = Vec::new();
         let mut above = |what: &str, seen: f64, most: f64| {
             if seen > most {
-                misses
-                    .push(format!("{fault}, {load}: {what} {seen:.1} ms, {most:.0} ms is claimed"));
+                misses.push(format!(
+                    "{fault}, {load}: {what} {seen:.1} ms exceeds the target of {most:.0} ms"
+                ));
             }
         };
         if let Some(p50_ms) = self.p50_ms {
@@ -49,7 +50,7 @@ impl AvailabilityTarget {
         }
         above("max", first_write.max_ms, self.max_ms);
         if self.no_failed_call && *failed_calls > 0 {
-            misses.push(format!("{fault}, {load}: {failed_calls} calls failed, none is claimed"));
+            misses.push(format!("{fault}, {load}: {failed_calls} calls failed; the target is 0"));
         }
         misses
     }
@@ -60,9 +61,8 @@ mod tests {
     use super::*;
     use crate::report::Spread;
 
-    /// Without it a release could be slower to come back than what it claims, and say nothing.
     #[test]
-    fn misses_are_told() {
+    fn each_exceeded_downtime_target_is_reported() {
         let table = [
             ("navarch", "kill", 750.0, 1_500.0, 1, 0),
             ("navarch", "kill", 750.1, 1_500.0, 0, 1),

@@ -1,29 +1,30 @@
 use serde::{Deserialize, Serialize};
 
-/// Letters that are shown of what an invariant told; with hundreds of findings one alike the next, the first ones do.
-const MOST_TOLD: usize = 300;
+/// Maximum number of characters of evidence to show. Violations tend to repeat, so the first few
+/// suffice.
+const MAX_EVIDENCE_CHARS: usize = 300;
 
-/// What came of a bug that was planted.
+/// The result of testing one planted bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct BugRecord {
-    /// Its name.
+    /// The bug's name.
     pub bug: String,
-    /// The invariants that should find it, and did; empty: it was missed.
+    /// The expected invariants that detected the bug. Empty if the bug was missed.
     pub found_by: Vec<String>,
-    /// What the first of them told.
+    /// The evidence from the first invariant that detected the bug.
     pub told: String,
-    /// Why it is known to be missed; empty: it must not be.
+    /// The reason why the bug is a known gap. Empty if the bug must be detected.
     pub gap: String,
-    /// How long it took to find it, or to give it up; milliseconds.
+    /// The time until the bug was detected or the search ended, in milliseconds.
     pub took_ms: u64,
 }
 
 impl BugRecord {
-    /// What it told, or why it was missed.
+    /// Returns the truncated evidence, or the reason why the bug was missed.
     pub fn outcome(&self) -> String {
         match (self.found_by.is_empty(), self.gap.is_empty()) {
-            (false, _) if self.told.chars().count() > MOST_TOLD => {
-                self.told.chars().take(MOST_TOLD).chain(['…']).collect()
+            (false, _) if self.told.chars().count() > MAX_EVIDENCE_CHARS => {
+                self.told.chars().take(MAX_EVIDENCE_CHARS).chain(['…']).collect()
             }
             (false, _) => self.told.clone(),
             (true, false) => format!("missed, a known gap: {}", self.gap),

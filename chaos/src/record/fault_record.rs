@@ -1,30 +1,30 @@
 use serde::{Deserialize, Serialize};
 
-/// Whether a fault took place.
+/// Whether a fault took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Injection {
-    /// It did, and that was seen.
+    /// The fault was injected and its effect was observed.
     Injected,
-    /// It could not be tried here; the record says why.
+    /// The fault could not be attempted. The record gives the reason.
     Skipped,
-    /// It was tried, and nobody knows whether it took.
+    /// The fault was attempted, but no effect was observed.
     Indeterminate,
 }
 
-/// A fault.
+/// The record of one attempt to inject a fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultRecord {
-    /// Its name in the catalogue of faults, as `kill-leader`.
+    /// The fault's name in the catalog, such as `kill-leader`.
     pub fault: String,
-    /// Whom it struck: replicas, links, clouds; empty if nobody.
+    /// The affected replicas, links or clouds, if any.
     pub targets: Vec<String>,
-    /// When it began, milliseconds since the run's start.
+    /// The injection time, in milliseconds since the start of the run.
     pub from_ms: u64,
-    /// When it was healed; `None` if it needs no healing.
+    /// The time at which the fault was healed, or `None` if it needs no healing.
     pub until_ms: Option<u64>,
-    /// Whether it took place.
+    /// Whether the fault took effect.
     pub injection: Injection,
-    /// Why it was skipped or is indeterminate; empty otherwise.
+    /// The reason for a skipped or indeterminate fault, and otherwise empty.
     pub why: String,
 }

@@ -1,34 +1,34 @@
 use serde::{Deserialize, Serialize};
 
-/// What a check came to.
+/// The result of checking an invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Verdict {
-    /// It held, and the run could have broken it.
+    /// The invariant held, and there was evidence to check.
     Held,
-    /// It was broken.
+    /// The invariant was violated.
     Violated,
-    /// The check came to no end, or had nothing to check. A run with such a one has not passed.
+    /// The check was inconclusive or had no evidence. This does not count as a pass.
     Unknown,
 }
 
-/// What must hold, and what became of it in a run.
+/// The result for one invariant in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InvariantRecord {
-    /// Its name, as `bought-once`.
+    /// The invariant's name, such as `bought-once`.
     pub invariant: String,
-    /// What it came to.
+    /// The result of the check.
     pub verdict: Verdict,
-    /// How many things it was checked on: writes, machines, pairs of entries.
+    /// The number of items checked, such as writes, instances or pairs of events.
     pub checked: u64,
-    /// What shows it, in words: figures if it held, the first violations if not.
+    /// Statistics if the invariant held, or the first violations if it did not.
     pub evidence: String,
 }
 
 impl InvariantRecord {
-    /// For a table.
+    /// Formats the record as a table row.
     pub fn row(&self) -> Vec<String> {
-        let told = format!("{:?}, {} checked; {}", self.verdict, self.checked, self.evidence);
-        vec![self.invariant.clone(), told]
+        let summary = format!("{:?}, {} checked; {}", self.verdict, self.checked, self.evidence);
+        vec![self.invariant.clone(), summary]
     }
 }

@@ -1,18 +1,18 @@
 use serde::{Deserialize, Serialize};
 
-/// What clients saw in one slice of time.
+/// Client throughput and latency in one time slice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LoadPoint {
-    /// Where the slice begins, milliseconds since the run's start.
+    /// The start of the slice, in milliseconds since the start of the run.
     pub at_ms: u64,
-    /// How long it is, milliseconds.
+    /// The length of the slice, in milliseconds.
     pub length_ms: u64,
-    /// Calls that were acknowledged in it.
+    /// The number of calls acknowledged in the slice.
     pub acknowledged: u64,
-    /// Calls that failed in it.
+    /// The number of calls that failed in the slice.
     pub failed: u64,
-    /// Half of the acknowledged ones took no longer, milliseconds; 0 if there were none.
+    /// The median latency of acknowledged calls in milliseconds, or 0 if there were none.
     pub p50_ms: f64,
-    /// 99 of 100 took no longer.
+    /// The 99th percentile latency, in milliseconds.
     pub p99_ms: f64,
 }

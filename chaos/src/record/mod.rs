@@ -1,16 +1,16 @@
-//! What a run leaves behind for the report: one JSON file a run.
+//! The result records that runs write for the report, one JSON file per run.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `run_record` | [`RunRecord`]: all of a run |
+//! | `run_record` | [`RunRecord`]: all results of a run |
 //! | `fault_record` | [`FaultRecord`]: a fault, and whether it was injected |
-//! | `invariant_record` | [`InvariantRecord`]: what must hold, and the evidence |
-//! | `load_point` | [`LoadPoint`]: clients' throughput and latency over time |
-//! | `availability_record` | [`AvailabilityRecord`]: how long writes waited after a fault |
-//! | `availability_target` | [`AvailabilityTarget`]: what is claimed of that |
-//! | `bug_record` | [`BugRecord`]: whether a planted bug was found |
-//! | `rejoin_record` | [`RejoinRecord`]: how long a replica without a disk takes to come back |
-//! | `seeds_record` | [`SeedsRecord`]: simulated runs |
+//! | `invariant_record` | [`InvariantRecord`]: an invariant's verdict and evidence |
+//! | `load_point` | [`LoadPoint`]: client throughput and latency over time |
+//! | `availability_record` | [`AvailabilityRecord`]: write downtime after a fault |
+//! | `availability_target` | [`AvailabilityTarget`]: the target for that downtime |
+//! | `bug_record` | [`BugRecord`]: whether a planted bug was detected |
+//! | `rejoin_record` | [`RejoinRecord`]: the recovery time of a wiped replica |
+//! | `seeds_record` | [`SeedsRecord`]: simulation results |
 
 mod availability_record;
 mod availability_target;

@@ -2,13 +2,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::report::Spread;
 
-/// How long a replica that lost its disk takes until it serves again.
+/// The time that a wiped replica needs to become ready again.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RejoinRecord {
-    /// Nodes that the group knew.
+    /// The number of nodes in the group's state.
     pub nodes: u64,
-    /// The snapshot that it was sent, bytes; 0 if it was sent none.
+    /// The size of the snapshot sent to the replica in bytes, or 0 if none was sent.
     pub snapshot_bytes: u64,
-    /// From the start of its process, with an empty disk, until it serves up-to-date answers.
+    /// The time from starting with an empty disk until the replica is ready.
     pub took: Spread,
 }

@@ -11,49 +11,49 @@ use super::{
 };
 use crate::error::ChaosError;
 
-/// All that one run leaves behind. Times within it count from its start.
+/// All results of one run. Times within the record are relative to the start of the run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct RunRecord {
-    /// The kind of run, as on the command line: `sim`, `scenario`, `availability`, `power-loss`, `mutants`.
+    /// The subcommand, such as `sim`, `scenario`, `availability`, `power-loss` or `mutants`.
     pub run: String,
-    /// What is special about this one: the name of its scenario, the fault that it measures.
+    /// The name of the scenario or measured fault.
     pub name: String,
-    /// The line that repeats it.
+    /// The command line that reproduces the run.
     pub command: String,
-    /// When it began, milliseconds since the Unix epoch.
+    /// The start time, in milliseconds since the Unix epoch.
     pub started_unix_ms: u64,
-    /// How long it took, milliseconds of real time.
+    /// The real duration of the run, in milliseconds.
     pub took_ms: u64,
-    /// The program that was tried, as `navarch version` tells it.
+    /// The output of `navarch version` for the binary under test.
     pub build: String,
-    /// The first twelve digits of that program's SHA-256, which tells two builds of one version apart (`sha256sum`); empty
-    /// in records of before it was kept.
+    /// The first twelve hex digits of the binary's SHA-256 hash, which distinguish builds of the
+    /// same version. Empty in older records.
     #[serde(default)]
     pub program: String,
-    /// Every fault, in the order of time.
+    /// All faults, in time order.
     pub faults: Vec<FaultRecord>,
-    /// What was checked at the end.
+    /// The results of the final invariant checks.
     pub invariants: Vec<InvariantRecord>,
-    /// Clients' throughput and latency, in the order of time; empty if nobody measured them.
+    /// Client throughput and latency in time order, or empty if not measured.
     pub load: Vec<LoadPoint>,
-    /// How long writes waited; empty if that was not measured.
+    /// Write downtime after faults, or empty if not measured.
     pub availability: Vec<AvailabilityRecord>,
-    /// How long wiped replicas took to rejoin; empty if that was not measured.
+    /// Recovery times of wiped replicas, or empty if not measured.
     #[serde(default)]
     pub rejoin: Vec<RejoinRecord>,
-    /// Bugs that were planted; empty if none was.
+    /// The results for planted bugs, if any were tested.
     #[serde(default)]
     pub bugs: Vec<BugRecord>,
-    /// Simulated runs; `None` for processes.
+    /// The simulation results, or `None` for a run with real processes.
     pub seeds: Option<SeedsRecord>,
 }
 
 impl RunRecord {
-    /// Writes it into `directory`, which is created, under a name of its own.
+    /// Writes the record to a uniquely named file in `directory`, creating the directory if needed.
     ///
     /// # Errors
     ///
-    /// If it cannot be written.
+    /// Fails if the file cannot be written.
     pub fn save(&self, directory: &Path) -> Result<PathBuf, ChaosError> {
         let name = format!("{}-{}-{}.json", self.run, file_name(&self.name), self.started_unix_ms);
         let path = directory.join(name);
@@ -64,11 +64,11 @@ impl RunRecord {
         Ok(path)
     }
 
-    /// Reads all records of `directory`, oldest first.
+    /// Reads all records in `directory`, oldest first.
     ///
     /// # Errors
     ///
-    /// If the directory or a record in it cannot be read.
+    /// Fails if the directory or a record cannot be read.
     pub fn load_all(directory: &Path) -> Result<Vec<Self>, ChaosError> {
         let failed = |path: &Path, source| ChaosError::System {
             what: format!("read {}", path.display()),
@@ -90,7 +90,7 @@ impl RunRecord {
     }
 }
 
-/// `name` with whatever a file's name should not have replaced.
+/// Replaces the characters in `name` that are unsafe in a file name.
 fn file_name(name: &str) -> String {
     let kept = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
     name.chars().map(kept).collect()
@@ -100,9 +100,8 @@ fn file_name(name: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Without it the report would not find, or not understand, what runs left for it.
     #[test]
-    fn records_come_back_oldest_first() {
+    fn saved_records_load_oldest_first() {
         let directory = tempfile::tempdir().unwrap();
         let record = |name: &str, started_unix_ms| RunRecord {
             run: "scenario".to_owned(),

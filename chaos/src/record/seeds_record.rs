@@ -2,40 +2,40 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A seed whose run found something.
+/// A simulation seed that found a violation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedSeed {
-    /// The seed.
+    /// The seed value.
     pub seed: u64,
-    /// What it found, in words.
+    /// The violation messages.
     pub why: Vec<String>,
-    /// The line that replays it, with as few faults as still show it.
+    /// The command that replays the seed with a minimal set of faults.
     pub replay: String,
 }
 
-/// Simulated runs.
+/// The results of a batch of simulation seeds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SeedsRecord {
-    /// The first seed.
+    /// The first seed of the batch.
     pub first: u64,
-    /// Seeds that were run from there on.
+    /// The number of consecutive seeds that were run.
     pub run: u64,
-    /// Seeds that were run beside those, since they found a bug once.
+    /// The regression seeds that were run in addition.
     pub known: Vec<u64>,
-    /// Those whose run found something.
+    /// The seeds that found a violation.
     pub failed: Vec<FailedSeed>,
-    /// How fast that went, for each processor that was used.
+    /// The simulation rate.
     pub seeds_per_minute_and_core: f64,
-    /// Simulated time of all seeds together, milliseconds.
+    /// The total simulated time of all seeds, in milliseconds.
     pub simulated_ms: u64,
-    /// How often each fault was injected, over all seeds.
+    /// The number of injections of each fault, across all seeds.
     pub injected: BTreeMap<String, u64>,
-    /// Trace hashes of the seeds that were run twice, which must have been the same both times.
+    /// The trace hashes of seeds that were run twice to verify determinism.
     pub repeated: BTreeMap<u64, String>,
 }
 
 impl SeedsRecord {
-    /// How many seeds were run.
+    /// Returns the total number of seeds that were run.
     pub fn count(&self) -> u64 {
         self.run + self.known.len() as u64
     }

@@ -5,24 +5,24 @@ use tokio::process::Command;
 
 use crate::error::ChaosError;
 
-/// What `navarch bench -o json` prints, as far as it is needed here.
+/// The subset of `navarch bench -o json` output that the runs use.
 #[derive(Deserialize)]
 pub(super) struct Bench {
-    /// Calls that failed.
+    /// The number of failed calls.
     pub(super) failed: u64,
-    /// Calls answered a second.
+    /// Successful calls per second.
     pub(super) rate_per_s: f64,
     pub(super) latency_ms: BenchLatency,
 }
 
-/// Milliseconds that part of the calls did not exceed.
+/// Latency percentiles, in milliseconds.
 #[derive(Deserialize)]
 pub(super) struct BenchLatency {
     pub(super) p50: f64,
     pub(super) p99: f64,
 }
 
-/// Runs `navarch bench` against the replicas at `addresses`: the command that people have for it.
+/// Runs `navarch bench` against the replicas at `addresses` and parses its JSON output.
 pub(super) async fn bench<T: DeserializeOwned>(
     program: &Path,
     addresses: &[String],

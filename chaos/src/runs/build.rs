@@ -5,35 +5,35 @@ use tokio::process::Command;
 
 use crate::record::RunRecord;
 
-/// Digits of a program's hash that are kept: as many as Git shows where a name must stay the only one for years.
+/// Number of hex digits kept from a binary's hash, as in Git's long-lived abbreviated hashes.
 const DIGITS: usize = 12;
 
-/// Which build of a program a run tried.
+/// Identifies the build that a run tested.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Build {
-    /// What its `version` says, on one line; empty if it says nothing.
+    /// The output of the binary's `version` command on one line, or empty if there was none.
     pub version: String,
-    /// The first digits of its SHA-256; empty if it cannot be read.
+    /// A prefix of the binary's SHA-256 hash, or empty if the file cannot be read.
     pub program: String,
 }
 
 impl Build {
-    /// That of `program`, which is asked.
+    /// Identifies the binary at `program` by running and hashing it.
     pub(crate) async fn of(program: &Path) -> Self {
         let output = Command::new(program).arg("version").output().await;
-        let said = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
-        let version = said.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
+        let printed = output.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
+        let version = printed.unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ");
         Self { version, program: hash_of(program) }
     }
 
-    /// That of this program, for runs that have the control plane within them.
+    /// Identifies the current executable, for runs that embed the control plane.
     pub(crate) fn own() -> Self {
         let version = format!("navarch {}", env!("CARGO_PKG_VERSION"));
         let program = std::env::current_exe().map(|path| hash_of(&path)).unwrap_or_default();
         Self { version, program }
     }
 
-    /// A record that tells this build, and nothing else yet.
+    /// Returns an otherwise empty run record that identifies this build.
     pub(crate) fn record(&self) -> RunRecord {
         let (build, program) = (self.version.clone(), self.program.clone());
         RunRecord { build, program, ..RunRecord::default() }
@@ -53,13 +53,12 @@ fn hash_of(program: &Path) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a figure could be told of a program that `sha256sum` does not find.
     #[test]
-    fn a_program_is_told_as_sha256sum_tells_it() {
+    fn binary_hash_is_prefix_of_sha256() {
         let file = tempfile::NamedTempFile::new().unwrap();
         assert_eq!(hash_of(file.path()), "");
         fs::write(file.path(), "abc").unwrap();
-        // The first of the examples in FIPS 180-4.
+        // The expected value is the first test vector in FIPS 180-4.
         assert_eq!(hash_of(file.path()), "ba7816bf8f01");
         assert_eq!(hash_of(Path::new("/nowhere/at/all")), "");
     }

@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     error::ChaosError,
-    evidence::{self, Beating, Evidence, Window},
+    evidence::{self, Evidence, HeartbeatWindow, Window},
     host::Host,
     invariants::{self, Invariant},
     proc::{FleetFile, Group, GroupOptions},
@@ -23,14 +23,15 @@ use crate::{
     report::Report,
 };
 
-/// How wrong clocks are.
+/// Offset of the skewed node clocks.
 const SKEW_MS: u64 = 3_600_000;
 const HEARTBEAT: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Limit of a call, and of an election.
+/// Timeout for an API call or an election.
 const LIMIT: Duration = Duration::from_secs(25);
-/// The node that registers and never beats: a run that sees no loss shows nothing.
-const MUTE: &str = "mute";
+/// ID of a control node that never sends heartbeats. It must be declared lost, which proves that
+/// loss detection is active.
+const SILENT_NODE: &str = "mute";
 
 const INVARIANTS: [&dyn Invariant; 4] = [
     &invariants::HealthyKept,
@@ -39,35 +40,37 @@ const INVARIANTS: [&dyn Invariant; 4] = [
     &invariants::JournalEqual,
 ];
 
-/// `navarch-chaos clocks`
+/// Options for `navarch-chaos clocks`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct ClocksOptions {
-    /// Nodes that beat: of three one has a clock that is right, one that is an hour behind, and one that is an hour ahead
+    /// Number of nodes; a third each have a correct clock, one an hour behind, and one an hour
+    /// ahead
     #[arg(long, default_value_t = 30)]
     pub nodes: u32,
-    /// For how long they beat before the leader is killed, and again afterwards
+    /// How long nodes send heartbeats before the leader is killed, and again afterwards
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     pub duration: Duration,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos clocks`.
 #[derive(Clone, Debug, Serialize)]
 pub struct ClocksReport {
-    /// Nodes that beat.
+    /// The number of nodes that sent heartbeats.
     pub nodes: u32,
-    /// Heartbeats that were acknowledged.
+    /// The number of acknowledged heartbeats.
     pub beats: u64,
-    /// What was checked, and what it came to.
+    /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Has nodes beat whose clocks are wrong, through a failover; none of them may be declared lost.
+/// Fails over while nodes with skewed clocks send heartbeats, and checks that none is declared
+/// lost.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn clocks(
     host: &Host,
     group: GroupOptions,
@@ -75,17 +78,18 @@ pub async fn clocks(
 ) -> Result<ClocksReport, ChaosError> {
     let mut group = Group::start(host, prepared(group)).await?;
     let client = group.client()?;
-    register(&client, MUTE).await?;
-    let (stop, told) = (CancellationToken::new(), Arc::<Mutex<Vec<(Beating, u64)>>>::default());
+    register(&client, SILENT_NODE).await?;
+    let (stop, results) =
+        (CancellationToken::new(), Arc::<Mutex<Vec<(HeartbeatWindow, u64)>>>::default());
     let mut tasks = Vec::new();
     for number in 0..options.nodes {
         let node_id = format!("clock-{number}");
         register(&client, &node_id).await?;
-        let beat = beat(host.clone(), client.clone(), node_id, number, stop.clone());
-        let told = Arc::clone(&told);
+        let sending = send_heartbeats(host.clone(), client.clone(), node_id, number, stop.clone());
+        let results = Arc::clone(&results);
         tasks.push(host.spawner.spawn("clock", async move {
-            let beaten = beat.await;
-            told.lock().unwrap_or_else(PoisonError::into_inner).push(beaten);
+            let sent = sending.await;
+            results.lock().unwrap_or_else(PoisonError::into_inner).push(sent);
         }));
     }
     let began_ms = host.clock.wall_ms();
@@ -99,18 +103,18 @@ pub async fn clocks(
     for task in tasks {
         task.join().await;
     }
-    let beaten = std::mem::take(&mut *told.lock().unwrap_or_else(PoisonError::into_inner));
-    let beats = beaten.iter().map(|(_, beats)| beats).sum();
+    let sent = std::mem::take(&mut *results.lock().unwrap_or_else(PoisonError::into_inner));
+    let beats = sent.iter().map(|(_, beats)| beats).sum();
     let journals = evidence::group::journals(&group).await?;
-    let beating = beaten.into_iter().map(|(beating, _)| beating).collect();
-    let evidence = Evidence { journals, beating, failovers, ..Evidence::default() };
+    let heartbeats = sent.into_iter().map(|(heartbeats, _)| heartbeats).collect();
+    let evidence = Evidence { journals, heartbeats, failovers, ..Evidence::default() };
     let invariants = invariants::judge(&INVARIANTS, &evidence);
     let mut violations = invariants::unmet(&invariants);
-    let is_mute = |event: &api::FleetEvent| {
-        event.kind == "node-lost" && event.subject.strip_prefix("node/") == Some(MUTE)
+    let is_silent_node_lost = |event: &api::FleetEvent| {
+        event.kind == "node-lost" && event.subject.strip_prefix("node/") == Some(SILENT_NODE)
     };
-    if !evidence.journal().iter().any(is_mute) {
-        violations.push("a node that never beat was not declared lost".to_owned());
+    if !evidence.journal().iter().any(is_silent_node_lost) {
+        violations.push("a node that never sent a heartbeat was not declared lost".to_owned());
     }
     Ok(ClocksReport { nodes: options.nodes, beats, invariants, violations })
 }
@@ -121,28 +125,28 @@ async fn register(client: &Client, node_id: &str) -> Result<(), ChaosError> {
         provider: "chaos".to_owned(),
         ..Default::default()
     };
-    let told = client.call::<RegisterNode>(request, &CallOptions::within(LIMIT)).await;
-    told.map(drop).map_err(ChaosError::call("register a node"))
+    let response = client.call::<RegisterNode>(request, &CallOptions::within(LIMIT)).await;
+    response.map(drop).map_err(ChaosError::call("register a node"))
 }
 
-/// Beats until `stop`: the stretch in which every beat was acknowledged, and how many were. A beat that fails begins
-/// the stretch anew.
-async fn beat(
+/// Sends heartbeats until `stop` is canceled. Returns the period since the last failed heartbeat,
+/// and the number acknowledged.
+async fn send_heartbeats(
     host: Host,
     client: Client,
     node_id: String,
     number: u32,
     stop: CancellationToken,
-) -> (Beating, u64) {
+) -> (HeartbeatWindow, u64) {
     let (mut since_ms, mut beats) = (host.clock.wall_ms(), 0);
     while !stop.is_cancelled() {
         let wall_ms = host.clock.wall_ms();
-        let own_ms = match number % 3 {
+        let node_ms = match number % 3 {
             0 => wall_ms,
             1 => wall_ms.saturating_sub(SKEW_MS),
             _ => wall_ms.saturating_add(SKEW_MS),
         };
-        let timestamp = Some(from_unix_ms(own_ms));
+        let timestamp = Some(from_unix_ms(node_ms));
         let request =
             api::HeartbeatRequest { node_id: node_id.clone(), timestamp, ..Default::default() };
         match client.call::<Heartbeat>(request, &CallOptions::within(LIMIT)).await {
@@ -152,14 +156,14 @@ async fn beat(
         host.clock.sleep(HEARTBEAT).await;
     }
     let window = Window { from_ms: since_ms, until_ms: host.clock.wall_ms() };
-    (Beating { node_id, machine: String::new(), window }, beats)
+    (HeartbeatWindow { node_id, machine: String::new(), window }, beats)
 }
 
 fn prepared(group: GroupOptions) -> GroupOptions {
     let server = vec![
         format!("heartbeat_interval: {}ms", HEARTBEAT.as_millis()),
         format!("heartbeat_timeout: {}ms", TIMEOUT.as_millis()),
-        // It would hide what it is there to hide: that many are lost at once.
+        // The breaker is disabled because it would mask many nodes being wrongly declared lost.
         "breaker: {open_above_percent: 100}".to_owned(),
     ];
     GroupOptions { fleet: FleetFile { server, sections: String::new() }, ..group }
@@ -168,8 +172,9 @@ fn prepared(group: GroupOptions) -> GroupOptions {
 impl Report for ClocksReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
-        let figures = [row("nodes", self.nodes.to_string()), row("beats", self.beats.to_string())];
-        figures.into_iter().chain(self.invariants.iter().map(InvariantRecord::row)).collect()
+        let totals =
+            [row("nodes", self.nodes.to_string()), row("heartbeats", self.beats.to_string())];
+        totals.into_iter().chain(self.invariants.iter().map(InvariantRecord::row)).collect()
     }
 
     fn violations(&self) -> &[String] {

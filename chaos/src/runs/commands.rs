@@ -20,59 +20,59 @@ use crate::{
     wait::until,
 };
 
-/// Limit of one call.
+/// Timeout for each API call.
 const CALL_LIMIT: Duration = Duration::from_secs(25);
-/// How long agents may take to register.
+/// Timeout for an agent to register.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// Commands that wait for one node at most: a group takes no more than a hundred.
-const MOST_OPEN: usize = 20;
-/// Of each hundred answers so many are lost.
+/// Maximum number of pending commands per node, well below the server's limit of 100.
+const MAX_PENDING: usize = 20;
+/// Percentage of responses to drop.
 const LOST_PERCENT: u64 = 50;
 
-/// `navarch-chaos commands`
+/// Options for `navarch-chaos commands`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct CommandsOptions {
-    /// Agents, each a process
+    /// Number of agent processes
     #[arg(long, default_value_t = 4)]
     pub agents: usize,
-    /// Commands for each of them, at most 100: a group keeps the results of so many
+    /// Commands per agent, at most 100 because the group retains only that many results
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub commands: u32,
-    /// How long they may take
+    /// Time limit for the commands to finish
     #[arg(long, default_value = "20m", value_parser = parse_duration)]
     pub limit: Duration,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos commands`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct CommandsReport {
-    /// Agents.
+    /// The number of agents.
     pub agents: usize,
-    /// Commands that were issued.
+    /// The number of commands issued.
     pub commands: usize,
-    /// Those that were executed once.
+    /// The number of commands executed exactly once.
     pub once: usize,
-    /// Those that were executed more than once.
+    /// The number of commands executed more than once.
     pub more: usize,
-    /// Those that never were.
+    /// The number of commands never executed.
     pub never: usize,
-    /// Those whose result was recorded: succeeded, with the output of their own execution.
+    /// The number of commands recorded as succeeded with the correct output.
     pub recorded: usize,
-    /// Answers to agents that came back.
+    /// The number of responses delivered to agents.
     pub answers: u64,
-    /// Answers to agents that were lost.
+    /// The number of responses dropped.
     pub lost: u64,
-    /// How long all took, seconds.
+    /// The time to issue and finish all commands, in seconds.
     pub took_s: f64,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Has real agents carry commands out while half of all answers to them are lost.
+/// Runs commands on real agents while dropping half of the responses to them.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn commands(
     host: &Host,
     group: GroupOptions,
@@ -84,14 +84,14 @@ pub async fn commands(
     let group = Group::start(host, GroupOptions { fleet, ..group }).await?;
     let script = group.directory().join("receipt.sh");
     let text = "echo \"$NAVARCH_COMMAND_ID\" >> \"$1\"\necho \"receipt of $NAVARCH_COMMAND_ID\"\n";
-    fs::write(&script, text).map_err(ChaosError::system("write the diagnostic"))?;
+    fs::write(&script, text).map_err(ChaosError::system("write the diagnostic script"))?;
     let arguments = |directory: &Path| {
         let (script, receipts) = (script.display(), receipts(directory));
         let diagnostic = format!("receipt=/bin/sh {script} {}", receipts.display());
         ["--fake-gpus", "1", "--diagnostic", &diagnostic].map(str::to_owned).into()
     };
-    let (count, witness) = (options.agents, Arc::new(|_| ()));
-    let mut agents = Agents::lay_out(host, (&group, &program), count, witness, arguments).await?;
+    let (count, observer) = (options.agents, Arc::new(|_| ()));
+    let mut agents = Agents::lay_out(host, (&group, &program), count, observer, arguments).await?;
     agents.start()?;
     let client = group.client()?;
     for agent in agents.all() {
@@ -115,7 +115,7 @@ fn receipts(directory: &Path) -> std::path::PathBuf {
 }
 
 async fn until_registered(host: &Host, client: &Client, node_id: &str) -> Result<(), ChaosError> {
-    until(host, "the registration of an agent", START_LIMIT, || async {
+    until(host, "agent registration", START_LIMIT, || async {
         let request = api::GetNodeRequest { node_id: node_id.to_owned() };
         let answer = client.call::<GetNode>(request, &CallOptions::within(CALL_LIMIT)).await;
         answer.map(drop).map_err(|error| error.to_string())
@@ -123,7 +123,7 @@ async fn until_registered(host: &Host, client: &Client, node_id: &str) -> Result
     .await
 }
 
-/// Issues all commands, past the proxies; their ids and nodes.
+/// Issues all commands directly to the replicas, and returns a map from command ID to node ID.
 async fn issue_all(
     host: &Host,
     client: &Client,
@@ -134,10 +134,14 @@ async fn issue_all(
     for number in 0..options.commands {
         for agent in agents.all() {
             let node_id = &agent.node_id;
-            until(host, "a place among a node's commands", options.limit, || async {
+            until(host, "a free slot in a node's command queue", options.limit, || async {
                 let open = list(client, node_id).await.map_err(|error| error.to_string())?;
                 let open = open.iter().filter(|command| !finished(command)).count();
-                if open < MOST_OPEN { Ok(()) } else { Err(format!("{open} wait for {node_id}")) }
+                if open < MAX_PENDING {
+                    Ok(())
+                } else {
+                    Err(format!("{open} commands are pending for {node_id}"))
+                }
             })
             .await?;
             let request = api::IssueCommandRequest {
@@ -152,7 +156,7 @@ async fn issue_all(
         }
         if number % 10 == 9 {
             let all = options.commands as usize * agents.all().len();
-            progress::say(issued.len(), all, "commands issued");
+            progress::print_progress(issued.len(), all, "commands issued");
         }
     }
     Ok(issued)
@@ -175,7 +179,7 @@ fn finished(command: &api::CommandInfo) -> bool {
     }
 }
 
-/// What the group says of all commands once they have ended, or when the time is over.
+/// Waits until all commands have finished or the time limit expires, and returns their states.
 async fn until_finished(
     host: &Host,
     client: &Client,
@@ -195,7 +199,7 @@ async fn until_finished(
     }
 }
 
-/// How often each command left a receipt.
+/// Counts each command's executions from the agents' receipt files.
 fn executions(agents: &Agents) -> Result<BTreeMap<String, usize>, ChaosError> {
     let mut executed = BTreeMap::new();
     for agent in agents.all() {
@@ -227,7 +231,7 @@ fn judged(
     let records = invariants::judge(&[&invariants::CommandsOnce], &evidence);
     let mut report = CommandsReport {
         commands: issued.len(),
-        violations: invariants::complaints(&records),
+        violations: invariants::violation_messages(&records),
         ..CommandsReport::default()
     };
     let results: BTreeMap<_, _> =
@@ -246,12 +250,14 @@ fn judged(
         });
         report.recorded += usize::from(recorded);
         if !recorded {
-            let told = result.map(|it| (it.state(), &it.output, &it.error));
-            report.violations.push(format!("the result of command {id} of {node} is {told:?}"));
+            let details = result.map(|it| (it.state(), &it.output, &it.error));
+            report.violations.push(format!("the result of command {id} of {node} is {details:?}"));
         }
     }
-    let strangers = executed.keys().filter(|id| !issued.contains_key(*id));
-    report.violations.extend(strangers.map(|id| format!("nobody issued the executed {id}")));
+    let unissued = executed.keys().filter(|id| !issued.contains_key(*id));
+    report
+        .violations
+        .extend(unissued.map(|id| format!("command {id} was executed but never issued")));
     report
 }
 
@@ -266,7 +272,7 @@ impl Report for CommandsReport {
             row("never executed", self.never.to_string()),
             row("results recorded", self.recorded.to_string()),
             row(
-                "answers to agents, lost",
+                "responses to agents dropped",
                 format!("{} of {}", self.lost, self.answers + self.lost),
             ),
             row("took", format!("{:.1} s", self.took_s)),
@@ -291,9 +297,8 @@ mod tests {
         }
     }
 
-    /// Without it a command that ran twice, never, or without a result would pass.
     #[test]
-    fn anything_but_once_with_its_result_is_a_violation() {
+    fn command_must_run_exactly_once_and_have_its_result_recorded() {
         use api::CommandState::{Failed, Succeeded};
         let issued = ["a", "b", "c", "d"].map(|id| (id.to_owned(), "n".to_owned())).into();
         let executed = [("a".to_owned(), 1), ("b".to_owned(), 2), ("d".to_owned(), 1)].into();

@@ -15,44 +15,44 @@ use crate::{
     strace::{Sync, Tracer, syncs},
 };
 
-/// The file of the log within a replica's data directory.
+/// Name of the Raft log file in a replica's data directory.
 const LOG_FILE: &str = "db";
 
-/// Between two writes: a third replica that is late with the write before must not count for the next one.
+/// Delay between writes, so that a slow replica's sync of one write is not attributed to the next.
 const PAUSE: Duration = Duration::from_millis(30);
 
-/// `navarch-chaos durability`
+/// Options for `navarch-chaos durability`.
 #[derive(Clone, Debug)]
 pub struct DurabilityOptions {
-    /// The `strace` program.
+    /// The path of the `strace` binary.
     pub strace: PathBuf,
-    /// Writes, one after the other.
+    /// The number of sequential writes.
     pub writes: usize,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos durability`.
 #[derive(Clone, Debug, Serialize)]
 pub struct DurabilityReport {
-    /// Writes acknowledged.
+    /// The number of acknowledged writes.
     pub writes: usize,
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// The fewest replicas that synced their log within a write.
+    /// The smallest number of replicas that synced their log during any write.
     pub fewest_synced: usize,
-    /// Syncs of the logs that were seen.
+    /// The total number of log syncs observed.
     pub syncs: usize,
-    /// How long the writes took under `strace`.
+    /// The write latency under `strace`.
     pub latency: Spread,
-    /// What must not be: a write without syncs of a majority.
+    /// One message for each write that a majority did not sync.
     pub violations: Vec<String>,
 }
 
-/// Traces the system calls of all replicas while one client writes: within each write, from its call to its
-/// acknowledgement, a majority must have begun and finished a sync of the log.
+/// Traces all replicas' system calls while one client writes. A majority must start and finish a
+/// log sync between each write's request and its acknowledgment.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out, or the processes may not be traced.
+/// Fails if the run cannot be completed or tracing is not permitted.
 pub async fn durability(
     host: &Host,
     group: GroupOptions,
@@ -84,7 +84,7 @@ pub async fn durability(
     Ok(judge(&writes, &seen, wall))
 }
 
-/// The syncs of a replica's log.
+/// Extracts the syncs of a replica's Raft log from its trace.
 fn log_syncs(trace: &str, data_dir: &Path) -> Vec<Sync> {
     let of_log = |sync: &Sync| {
         sync.path.starts_with(data_dir)
@@ -119,7 +119,7 @@ fn judge(writes: &[(Instant, Instant)], seen: &[Vec<Sync>], wall: WallClock) -> 
     }
 }
 
-/// Wall-clock time to the microsecond, of a clock that tells it to the millisecond.
+/// Derives microsecond wall-clock time from a millisecond wall clock and the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 struct WallClock {
     at: Instant,
@@ -127,7 +127,7 @@ struct WallClock {
 }
 
 impl WallClock {
-    /// Waits for the turn of a millisecond.
+    /// Calibrates the clock by spinning until the next millisecond starts.
     fn set(host: &Host) -> Self {
         let before_ms = host.clock.wall_ms();
         loop {
@@ -149,10 +149,10 @@ impl Report for DurabilityReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let synced = format!("{} of {}", self.fewest_synced, self.replicas);
         vec![
-            vec!["writes of one client".to_owned(), self.writes.to_string()],
-            vec!["logs synced within each, at least".to_owned(), synced],
-            vec!["syncs of logs seen".to_owned(), self.syncs.to_string()],
-            vec!["a write took".to_owned(), self.latency.words()],
+            vec!["sequential writes".to_owned(), self.writes.to_string()],
+            vec!["minimum replicas synced per write".to_owned(), synced],
+            vec!["log syncs observed".to_owned(), self.syncs.to_string()],
+            vec!["write latency".to_owned(), self.latency.words()],
         ]
     }
 
@@ -165,9 +165,8 @@ impl Report for DurabilityReport {
 mod tests {
     use super::*;
 
-    /// Without it a replica that acknowledges before it syncs would pass.
     #[tokio::test]
-    async fn syncs_count_only_within_the_write() {
+    async fn sync_counts_only_if_it_falls_entirely_within_the_write() {
         let start = Host::system().clock.now();
         let wall = WallClock { at: start, at_us: 1_000_000 };
         let at = |us| start + Duration::from_micros(us);

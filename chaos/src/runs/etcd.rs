@@ -11,97 +11,97 @@ use super::{
 };
 use crate::{
     error::ChaosError,
-    etcd::{EtcdGroup, Puts, PutsFound},
+    etcd::{EtcdGroup, PutResults, Puts},
     host::Host,
     proc::{Group, GroupOptions},
     report::{Report, Spread},
 };
 
-/// Replicas of etcd, as many as of ours by default.
+/// Number of etcd members, equal to Navarch's default group size.
 const REPLICAS: usize = 3;
 
-/// With more clients than one, at least this part of etcd's rate and at most this part of its p99 is claimed.
-const LEAST_RATE: f64 = 1.3;
-const MOST_P99: f64 = 0.7;
+/// Target for Navarch's write rate as a multiple of etcd's, with more than one client.
+const MIN_RATE_RATIO: f64 = 1.3;
+const MAX_P99_RATIO: f64 = 0.7;
 
-/// `navarch-chaos etcd`
+/// Options for `navarch-chaos etcd`.
 #[derive(Clone, Debug)]
 pub struct EtcdOptions {
-    /// The etcd program.
+    /// The path of the etcd binary.
     pub program: PathBuf,
-    /// Clients of each round.
+    /// The client counts to measure.
     pub clients: Vec<usize>,
-    /// How long each side writes in a round.
+    /// How long to write to each system per round.
     pub duration: Duration,
-    /// Rounds for each number of clients.
+    /// The number of rounds for each client count.
     pub rounds: usize,
-    /// Whether figures that fall short of what is claimed are violations.
+    /// Whether missed performance targets count as violations.
     pub judge: bool,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos etcd`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct EtcdReport {
     /// The version of etcd.
     pub etcd_version: String,
-    /// Each round, in order.
+    /// The results of each round, in order.
     pub rounds: Vec<EtcdRound>,
-    /// The medians of the rounds' ratios, by the number of clients: what is judged, for a shared machine is
-    /// slower in one round than in the next.
+    /// The median ratios for each client count. Targets apply to medians because a shared machine's
+    /// speed varies between rounds.
     pub medians: Vec<Ratios>,
-    /// What must not be: failed writes, and figures below the claim where that is asked for.
+    /// Failed writes, and missed targets if `--judge` is set.
     pub violations: Vec<String>,
 }
 
-/// Both sides with as many clients, one after the other.
+/// One measurement of etcd and Navarch with the same number of clients.
 #[derive(Clone, Debug, Serialize)]
 pub struct EtcdRound {
-    /// How many.
+    /// The number of clients.
     pub clients: usize,
-    /// Ours.
+    /// The results for Navarch.
     pub navarch: Load,
-    /// Theirs.
+    /// The results for etcd.
     pub etcd: Load,
-    /// Our rate by theirs.
+    /// Navarch's write rate divided by etcd's.
     pub rate_ratio: f64,
-    /// Our p50 by theirs.
+    /// Navarch's median latency divided by etcd's.
     pub p50_ratio: f64,
-    /// Our p99 by theirs.
+    /// Navarch's p99 latency divided by etcd's.
     pub p99_ratio: f64,
 }
 
-/// Our figures by theirs.
+/// Ratios of Navarch's measurements to etcd's.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub struct Ratios {
-    /// How many.
+    /// The number of clients.
     pub clients: usize,
-    /// Writes a second.
+    /// The ratio of write rates.
     pub rate: f64,
-    /// Half of the writes took no longer.
+    /// The ratio of median latencies.
     pub p50: f64,
-    /// 99 of 100 took no longer.
+    /// The ratio of p99 latencies.
     pub p99: f64,
 }
 
-/// One side of a round.
+/// The write performance of one system in one round.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Load {
-    /// Writes acknowledged a second.
+    /// Acknowledged writes per second.
     pub rate_per_s: f64,
-    /// Half of them took no longer, milliseconds.
+    /// The median latency, in milliseconds.
     pub p50_ms: f64,
-    /// 99 of 100 took no longer, milliseconds.
+    /// The 99th percentile latency, in milliseconds.
     pub p99_ms: f64,
-    /// Writes that failed.
+    /// The number of failed writes.
     pub failed: u64,
 }
 
-/// Has as many clients make durable writes of 256 bytes at three replicas of etcd and at a group of ours, in
-/// turns, on the same disk and the same processors.
+/// Benchmarks durable 256-byte writes on etcd and Navarch in turn, with the same clients, disk and
+/// CPUs.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn etcd(
     host: &Host,
     group: GroupOptions,
@@ -109,7 +109,7 @@ pub async fn etcd(
 ) -> Result<EtcdReport, ChaosError> {
     let mut report = EtcdReport::default();
     for number in 0..options.rounds {
-        // Each round begins with two empty stores, so that none measures what the ones before left behind.
+        // Each round starts with empty stores, so that earlier rounds do not affect it.
         let directory = group.directory.as_ref();
         let directory = directory.map(|all| all.join(format!("round-{}", number + 1)));
         let ours = Group::start(host, GroupOptions { directory, ..group.clone() }).await?;
@@ -123,21 +123,21 @@ pub async fn etcd(
             let etcd = Load::of(&puts.run(host, &leader).await?);
             let navarch = writes(&group.program, &ours, puts).await?;
             let round = EtcdRound::new(clients, navarch, etcd);
-            report.violations.extend(round.complaints());
+            report.violations.extend(round.problems());
             report.rounds.push(round);
             let (done, all) = (number * options.clients.len() + at + 1, options.clients.len());
-            progress::say(done, all * options.rounds, &format!("{clients} clients"));
+            progress::print_progress(done, all * options.rounds, &format!("{clients} clients"));
         }
     }
     let medians = options.clients.iter().map(|&clients| Ratios::median(clients, &report.rounds));
     report.medians = medians.collect();
     if options.judge {
-        report.violations.extend(report.medians.iter().flat_map(Ratios::complaints));
+        report.violations.extend(report.medians.iter().flat_map(Ratios::problems));
     }
     Ok(report)
 }
 
-/// Our side, by the command that people have for it.
+/// Measures Navarch's write performance with `navarch bench writes`.
 async fn writes(program: &Path, group: &Group, puts: Puts) -> Result<Load, ChaosError> {
     let (clients, duration) =
         (puts.clients.to_string(), format!("{}ms", puts.duration.as_millis()));
@@ -149,7 +149,7 @@ async fn writes(program: &Path, group: &Group, puts: Puts) -> Result<Load, Chaos
 
 impl Load {
     #[allow(clippy::cast_precision_loss, reason = "counts are far below 2^53")]
-    fn of(found: &PutsFound) -> Self {
+    fn of(found: &PutResults) -> Self {
         let Spread { p50_ms, p99_ms, .. } = Spread::of(&found.latencies);
         let seconds = found.took.as_secs_f64().max(f64::MIN_POSITIVE);
         let rate_per_s = (found.latencies.len() as f64 / seconds).round();
@@ -172,21 +172,21 @@ impl EtcdRound {
         }
     }
 
-    fn complaints(&self) -> Vec<String> {
+    fn problems(&self) -> Vec<String> {
         let Self { clients, navarch, etcd, .. } = self;
-        let mut complaints = Vec::new();
+        let mut problems = Vec::new();
         for (name, load) in [("navarch", navarch), ("etcd", etcd)] {
             if load.failed > 0 {
-                complaints
-                    .push(format!("{clients} clients: {} writes of {name} failed", load.failed));
+                problems
+                    .push(format!("{clients} clients: {} writes to {name} failed", load.failed));
             }
         }
-        complaints
+        problems
     }
 }
 
 impl Ratios {
-    /// The medians of the rounds with as many clients.
+    /// Returns the median ratios of the rounds that used `clients` clients.
     fn median(clients: usize, rounds: &[EtcdRound]) -> Self {
         let middle = |ratio: fn(&EtcdRound) -> f64| {
             let alike = rounds.iter().filter(|round| round.clients == clients);
@@ -202,20 +202,23 @@ impl Ratios {
         }
     }
 
-    fn complaints(&self) -> Vec<String> {
+    fn problems(&self) -> Vec<String> {
         let Self { clients, rate, p99, .. } = *self;
-        let mut complaints = Vec::new();
-        let least_rate = if clients == 1 { 1.0 } else { LEAST_RATE };
+        let mut problems = Vec::new();
+        let least_rate = if clients == 1 { 1.0 } else { MIN_RATE_RATIO };
         if rate < least_rate {
-            complaints.push(format!(
-                "{clients} clients: {rate:.2} of etcd's rate, {least_rate} is claimed"
+            problems.push(format!(
+                "{clients} clients: write rate is {rate:.2} times etcd's; the target is at least \
+                 {least_rate}"
             ));
         }
-        if clients > 1 && p99 > MOST_P99 {
-            complaints
-                .push(format!("{clients} clients: {p99:.2} of etcd's p99, {MOST_P99} is claimed"));
+        if clients > 1 && p99 > MAX_P99_RATIO {
+            problems.push(format!(
+                "{clients} clients: p99 is {p99:.2} times etcd's; the target is at most \
+                     {MAX_P99_RATIO}"
+            ));
         }
-        complaints
+        problems
     }
 }
 
@@ -262,9 +265,8 @@ mod tests {
         Load { rate_per_s, p50_ms: 1.0, p99_ms, failed: 0 }
     }
 
-    /// Without it a release could be slower than what it claims, and say nothing.
     #[test]
-    fn figures_below_the_claim_are_told_where_asked_for() {
+    fn missed_etcd_ratio_targets_and_failed_writes_are_reported() {
         let table = [
             (64, load(1_300.0, 7.0), 0),
             (64, load(1_290.0, 7.0), 1),
@@ -272,19 +274,18 @@ mod tests {
             (1, load(1_000.0, 10.0), 0),
             (1, load(990.0, 10.0), 1),
         ];
-        for (clients, navarch, complaints) in table {
+        for (clients, navarch, problems) in table {
             let round = EtcdRound::new(clients, navarch, load(1_000.0, 10.0));
-            assert!(round.complaints().is_empty());
+            assert!(round.problems().is_empty());
             let ratios = Ratios::median(clients, &[round]);
-            assert_eq!(ratios.complaints().len(), complaints, "{ratios:?}");
+            assert_eq!(ratios.problems().len(), problems, "{ratios:?}");
         }
         let failing = Load { failed: 1, ..load(9_000.0, 1.0) };
-        assert_eq!(EtcdRound::new(1, failing, load(1.0, 1.0)).complaints().len(), 1);
+        assert_eq!(EtcdRound::new(1, failing, load(1.0, 1.0)).problems().len(), 1);
     }
 
-    /// Without it one slow second of a shared machine would decide.
     #[test]
-    fn the_middle_round_is_judged() {
+    fn etcd_comparison_uses_median_of_rounds() {
         let round = |rate| EtcdRound::new(64, load(rate, 5.0), load(1_000.0, 10.0));
         let rounds = [round(2_000.0), round(500.0), round(1_400.0)];
         assert!((Ratios::median(64, &rounds).rate - 1.4).abs() < 1e-9);

@@ -14,74 +14,74 @@ use crate::{
     report::{Report, Spread},
 };
 
-/// A replica holds a fleet of this size in at most this much memory a node, is back within this time, and
-/// writes a snapshot at no more than this cost in the p99 of writes.
-const MOST_BYTES_A_NODE: u64 = 4_096;
+/// Target for a replica's resident memory per node, in bytes.
+const MAX_BYTES_PER_NODE: u64 = 4_096;
 const LONGEST_RESTART: Duration = Duration::from_secs(10);
-const MOST_SNAPSHOT_COST_MS: f64 = 25.0;
-const MOST_HEARTBEAT_P99_MS: f64 = 100.0;
+const MAX_SNAPSHOT_COST_MS: f64 = 25.0;
+const MAX_HEARTBEAT_P99_MS: f64 = 100.0;
 
-/// How long a restart or an election may take before the run gives up.
+/// Timeout for a restart or an election.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Steps of a run, for progress.
+/// Number of steps in the run, for progress output.
 const STEPS: usize = 4;
 
-/// `navarch-chaos fleet`
+/// Options for `navarch-chaos fleet`.
 #[derive(Clone, Debug)]
 pub struct FleetOptions {
-    /// Nodes of 8 GPUs.
+    /// The number of nodes, each with 8 GPUs.
     pub nodes: usize,
-    /// Between two beats of a node.
+    /// The heartbeat interval of each node.
     pub interval: Duration,
-    /// How long they beat, and how long is written at most until each replica has written a snapshot.
+    /// The duration of the heartbeat phase, and the time limit for every replica to write a
+    /// snapshot.
     pub duration: Duration,
-    /// Clients that write meanwhile.
+    /// The number of concurrent writers.
     pub clients: usize,
-    /// Whether figures that fall short of what is claimed are violations.
+    /// Whether missed performance targets count as violations.
     pub judge: bool,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos fleet`.
 #[derive(Clone, Debug, Serialize)]
 pub struct FleetReport {
-    /// Nodes registered.
+    /// The number of registered nodes.
     pub nodes: usize,
-    /// Heartbeats acknowledged a second.
+    /// Acknowledged heartbeats per second.
     pub heartbeats_per_s: f64,
-    /// Heartbeats that failed.
+    /// The number of failed heartbeats.
     pub heartbeats_failed: u64,
-    /// 99 of 100 heartbeats were acknowledged within this time from when they were due, milliseconds.
+    /// The p99 heartbeat latency in milliseconds, measured from each heartbeat's scheduled time.
     pub heartbeat_p99_ms: f64,
-    /// Each replica, the leader first.
+    /// The results for each replica, starting with the leader.
     pub replicas: Vec<FleetReplica>,
-    /// Writes while no replica wrote a snapshot.
+    /// Write latency while no snapshot was being written.
     pub writes: Spread,
-    /// Writes while one did.
+    /// Write latency while a snapshot was being written.
     pub writes_during_snapshots: Spread,
-    /// Snapshots written meanwhile.
+    /// The number of snapshots written during the write phase.
     pub snapshots: usize,
-    /// What must not be: failed calls, and figures below the claim where that is asked for.
+    /// Failed calls, and missed targets if `--judge` is set.
     pub violations: Vec<String>,
 }
 
-/// One replica with the whole fleet.
+/// One replica's memory use and restart time with the full fleet.
 #[derive(Clone, Debug, Serialize)]
 pub struct FleetReplica {
-    /// Its name.
+    /// The replica name.
     pub name: String,
-    /// Resident memory by node, bytes.
+    /// Resident memory per node, in bytes.
     pub bytes_a_node: u64,
-    /// From its restart after SIGKILL to ready, seconds.
+    /// The time from restart after SIGKILL until the replica is ready, in seconds.
     pub restart_s: f64,
 }
 
-/// Registers a large fleet and lets it beat; then measures what holding it costs a replica, how soon one is
-/// back after SIGKILL, and what a snapshot of it does to writes.
+/// Registers a large fleet and sends heartbeats, then measures memory per node, restart time after
+/// SIGKILL, and write latency during snapshots.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn fleet(
     host: &Host,
     group: GroupOptions,
@@ -89,17 +89,17 @@ pub async fn fleet(
 ) -> Result<FleetReport, ChaosError> {
     let program = group.program.clone();
     let mut group = Group::start(host, group).await?;
-    let beats = heartbeats(&program, &group, &options).await?;
-    progress::say(1, STEPS, "heartbeats");
+    let heartbeat_results = heartbeats(&program, &group, &options).await?;
+    progress::print_progress(1, STEPS, "heartbeats");
     let mut replicas = resident(&group, options.nodes).await?;
-    progress::say(2, STEPS, "memory");
+    progress::print_progress(2, STEPS, "memory");
     let (writes, during, snapshots) = snapshot_cost(host, &group, &options).await?;
-    progress::say(3, STEPS, "snapshots");
+    progress::print_progress(3, STEPS, "snapshots");
     for (index, replica) in &mut replicas {
         replica.restart_s = restart(host, &mut group, *index).await?.as_secs_f64();
     }
-    progress::say(4, STEPS, "restarts");
-    let Bench { failed, rate_per_s, latency_ms } = beats;
+    progress::print_progress(4, STEPS, "restarts");
+    let Bench { failed, rate_per_s, latency_ms } = heartbeat_results;
     let mut report = FleetReport {
         nodes: options.nodes,
         heartbeats_per_s: rate_per_s,
@@ -111,7 +111,7 @@ pub async fn fleet(
         snapshots,
         violations: Vec::new(),
     };
-    report.violations = report.complaints(options.judge);
+    report.violations = report.problems(options.judge);
     Ok(report)
 }
 
@@ -128,7 +128,7 @@ async fn heartbeats(
     bench(program, &group.addresses(), &arguments).await
 }
 
-/// Each replica's memory, the leader first, with its index.
+/// Returns each replica's index and memory use, starting with the leader.
 async fn resident(group: &Group, nodes: usize) -> Result<Vec<(usize, FleetReplica)>, ChaosError> {
     let leader = group.leader(LIMIT).await?;
     let others = (0..group.len()).filter(|&index| index != leader);
@@ -141,8 +141,8 @@ async fn resident(group: &Group, nodes: usize) -> Result<Vec<(usize, FleetReplic
     [leader].into_iter().chain(others).map(replica).collect()
 }
 
-/// Writes until each replica has written a snapshot: latencies without and with one under way, and how many
-/// there were. The writes change records that exist, so that the fleet stays as large as it is.
+/// Updates existing nodes until every replica has written a snapshot. Returns the write latency
+/// outside and during snapshots, and the number of snapshots.
 async fn snapshot_cost(
     host: &Host,
     group: &Group,
@@ -156,8 +156,8 @@ async fn snapshot_cost(
         host.clock.sleep(Duration::from_millis(100)).await;
     }
     let spans = snapshots.stop().await;
-    let told = updates.stop().await?;
-    let (during, apart): (Vec<_>, Vec<_>) = told.into_iter().partition(|write| {
+    let completed = updates.stop().await?;
+    let (during, apart): (Vec<_>, Vec<_>) = completed.into_iter().partition(|write| {
         spans.iter().any(|span| write.begun <= span.until && span.since <= write.ended)
     });
     let spread = |writes: &[crate::load::Update]| {
@@ -179,41 +179,42 @@ impl FleetReport {
         self.writes_during_snapshots.p99_ms - self.writes.p99_ms
     }
 
-    fn complaints(&self, judge: bool) -> Vec<String> {
-        let mut complaints = Vec::new();
+    fn problems(&self, judge: bool) -> Vec<String> {
+        let mut problems = Vec::new();
         if self.heartbeats_failed > 0 {
-            complaints.push(format!("{} heartbeats failed", self.heartbeats_failed));
+            problems.push(format!("{} heartbeats failed", self.heartbeats_failed));
         }
         if !judge {
-            return complaints;
+            return problems;
         }
-        if self.heartbeat_p99_ms > MOST_HEARTBEAT_P99_MS {
+        if self.heartbeat_p99_ms > MAX_HEARTBEAT_P99_MS {
             let p99 = self.heartbeat_p99_ms;
-            complaints
-                .push(format!("heartbeats: p99 {p99} ms, {MOST_HEARTBEAT_P99_MS} is claimed"));
+            problems
+                .push(format!("heartbeats: p99 is {p99} ms; the target is {MAX_HEARTBEAT_P99_MS}"));
         }
         for FleetReplica { name, bytes_a_node, restart_s } in &self.replicas {
-            if *bytes_a_node > MOST_BYTES_A_NODE {
-                complaints.push(format!(
-                    "{name}: {bytes_a_node} bytes a node, {MOST_BYTES_A_NODE} is claimed"
+            if *bytes_a_node > MAX_BYTES_PER_NODE {
+                problems.push(format!(
+                    "{name}: {bytes_a_node} bytes per node; the target is {MAX_BYTES_PER_NODE}"
                 ));
             }
             if *restart_s > LONGEST_RESTART.as_secs_f64() {
-                complaints.push(format!(
-                    "{name}: back after {restart_s:.1} s, {LONGEST_RESTART:?} is claimed"
+                problems.push(format!(
+                    "{name}: restart took {restart_s:.1} s; the target is {LONGEST_RESTART:?}"
                 ));
             }
         }
         if self.snapshots == 0 {
-            complaints.push("no snapshot was written; ask for a longer --duration".to_owned());
+            problems.push("no snapshot was written; use a longer --duration".to_owned());
         }
-        if self.snapshot_cost_ms() > MOST_SNAPSHOT_COST_MS {
-            complaints.push(format!(
-                "a snapshot raises the p99 of writes by {:.1} ms, {MOST_SNAPSHOT_COST_MS} is claimed",
+        if self.snapshot_cost_ms() > MAX_SNAPSHOT_COST_MS {
+            problems.push(format!(
+                "a snapshot raises p99 write latency by {:.1} ms; the target is \
+                 {MAX_SNAPSHOT_COST_MS}",
                 self.snapshot_cost_ms()
             ));
         }
-        complaints
+        problems
     }
 }
 
@@ -222,18 +223,23 @@ impl Report for FleetReport {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         let (rate, p99, failed) =
             (self.heartbeats_per_s, self.heartbeat_p99_ms, self.heartbeats_failed);
-        let beats = format!("{rate:.0}/s, p99 {p99:.1} ms from when each was due, {failed} failed");
-        let mut rows = vec![row("nodes", self.nodes.to_string()), row("heartbeats", beats)];
+        let heartbeat_results =
+            format!("{rate:.0}/s, p99 {p99:.1} ms from the scheduled time, {failed} failed");
+        let mut rows =
+            vec![row("nodes", self.nodes.to_string()), row("heartbeats", heartbeat_results)];
         for (at, FleetReplica { name, bytes_a_node, restart_s }) in self.replicas.iter().enumerate()
         {
-            let role = if at == 0 { " (led)" } else { "" };
-            let text = format!("{bytes_a_node} bytes a node, back after {restart_s:.1} s");
+            let role = if at == 0 { " (leader)" } else { "" };
+            let text = format!("{bytes_a_node} bytes per node, restart in {restart_s:.1} s");
             rows.push(row(&format!("{name}{role}"), text));
         }
         rows.push(row("writes", self.writes.words()));
         let name = format!("writes during {} snapshots", self.snapshots);
         rows.push(row(&name, self.writes_during_snapshots.words()));
-        rows.push(row("p99 with a snapshot", format!("{:+.1} ms", self.snapshot_cost_ms())));
+        rows.push(row(
+            "p99 increase during snapshots",
+            format!("{:+.1} ms", self.snapshot_cost_ms()),
+        ));
         rows
     }
 
@@ -246,9 +252,8 @@ impl Report for FleetReport {
 mod tests {
     use super::*;
 
-    /// Without it a release could need more memory or time than it claims, and say nothing.
     #[test]
-    fn figures_over_the_claim_are_told_where_asked_for() {
+    fn missed_fleet_targets_are_violations_only_with_judge_flag() {
         let spread = |p99_ms| Spread { count: 1, p50_ms: 1.0, p99_ms, max_ms: p99_ms };
         let report = |p99_ms, bytes_a_node, restart_s, during, snapshots| FleetReport {
             nodes: 1,
@@ -267,9 +272,9 @@ mod tests {
             (report(100.0, 4_097, 10.1, 30.0, 3), 2),
             (report(100.0, 4_096, 10.0, 30.1, 0), 2),
         ];
-        for (report, complaints) in table {
-            assert_eq!(report.complaints(true).len(), complaints, "{report:?}");
-            assert!(report.complaints(false).is_empty());
+        for (report, problems) in table {
+            assert_eq!(report.problems(true).len(), problems, "{report:?}");
+            assert!(report.problems(false).is_empty());
         }
     }
 }

@@ -14,42 +14,43 @@ use crate::{
     report::{Report, Spread},
 };
 
-/// How long a struck group may take to form in the end.
+/// Timeout for a group to form after the last kill.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Kills of one group at most: then it is let alone, and a new one is formed.
-const KILLS_A_GROUP: usize = 10;
+/// Maximum number of kills per group. After that, the group is allowed to form and a new one is
+/// started.
+const KILLS_PER_GROUP: usize = 10;
 
-/// Longest time between two kills, milliseconds. A start takes tens of milliseconds, forming a group some
-/// hundreds, so that kills meet every step of it.
+/// Maximum delay between kills, in milliseconds. Startup takes tens of milliseconds and formation
+/// hundreds, so kills hit every step.
 const LONGEST_PAUSE_MS: u64 = 250;
 
-/// `navarch-chaos formation`
+/// Options for `navarch-chaos formation`.
 #[derive(Clone, Copy, Debug)]
 pub struct FormationOptions {
-    /// Kills while groups are formed, over as many groups as it takes.
+    /// The total number of kills, spread over as many groups as needed.
     pub kills: usize,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos formation`.
 #[derive(Clone, Debug, Serialize)]
 pub struct FormationReport {
-    /// Kills before the group served.
+    /// The number of kills that happened before a group was ready.
     pub kills: usize,
-    /// Groups formed.
+    /// The number of groups formed.
     pub groups: usize,
-    /// From the last kill until every replica served.
+    /// The time from the last kill until every replica was ready.
     pub recovery: Spread,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Kills replicas at random while they form a group, until `kills` have met groups that did not serve yet.
-/// Each group must end as one, with one id and every replica a voter, and serve.
+/// Kills random replicas during group formation, `kills` times in total. Each group must become
+/// ready with a single cluster ID and every replica as a voter.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out; a group that does not form is such an error.
+/// Fails if the run cannot be completed, including when a group does not form.
 pub async fn formation(
     host: &Host,
     group: GroupOptions,
@@ -68,8 +69,8 @@ pub async fn formation(
         for index in 0..group.len() {
             group.start_replica(index)?;
         }
-        let most = KILLS_A_GROUP.min(options.kills - report.kills);
-        let (kills, last_kill) = strike(host, &mut group, most).await?;
+        let most = KILLS_PER_GROUP.min(options.kills - report.kills);
+        let (kills, last_kill) = kill_repeatedly(host, &mut group, most).await?;
         group.wait_all_ready(LIMIT).await?;
         recoveries.push(host.clock.now().since(last_kill));
         report.kills += kills;
@@ -79,16 +80,16 @@ pub async fn formation(
             eprintln!("the group's files are kept in {}", group.keep_files().display());
         }
         report.violations.extend(wrong);
-        let told = format!("{} groups, {} violations", report.groups, report.violations.len());
-        progress::say(report.kills, options.kills, &told);
+        let details = format!("{} groups, {} violations", report.groups, report.violations.len());
+        progress::print_progress(report.kills, options.kills, &details);
     }
     report.recovery = Spread::of(&recoveries);
     Ok(report)
 }
 
-/// Kills a replica after the other, each started again at once, until `most` are killed or the group serves;
-/// answers how many were killed before it did, and when the last one was.
-async fn strike(
+/// Kills and immediately restarts random replicas, until `most` kills or until the group is ready.
+/// Returns the number of kills and the time of the last one.
+async fn kill_repeatedly(
     host: &Host,
     group: &mut Group,
     most: usize,
@@ -111,29 +112,33 @@ async fn strike(
     Ok((most, last_kill))
 }
 
-/// What is wrong with a group that has formed.
+/// Checks a formed group's membership, IDs and ability to accept writes, and returns any
+/// violations.
 async fn examine(host: &Host, group: &Group) -> Result<Vec<String>, ChaosError> {
-    let standings = join_all((0..group.len()).map(|index| group.standing(index))).await;
+    let views = join_all((0..group.len()).map(|index| group.view(index))).await;
     let mut wrong = Vec::new();
     let (mut clusters, mut ids) = (BTreeSet::new(), BTreeSet::new());
-    for (index, standing) in standings.into_iter().enumerate() {
-        match standing {
-            Ok(standing) => {
-                let voters = standing.replicas.iter().filter(|(_, _, voter)| *voter).count();
-                if voters != group.len() || standing.replicas.len() != group.len() {
-                    wrong.push(format!("{} knows {standing:?}", group.name(index)));
+    for (index, view) in views.into_iter().enumerate() {
+        match view {
+            Ok(view) => {
+                let voters = view.replicas.iter().filter(|(_, _, voter)| *voter).count();
+                if voters != group.len() || view.replicas.len() != group.len() {
+                    wrong.push(format!(
+                        "{} has an unexpected membership: {view:?}",
+                        group.name(index)
+                    ));
                 }
-                clusters.insert(standing.cluster_id);
-                ids.insert(standing.id);
+                clusters.insert(view.cluster_id);
+                ids.insert(view.id);
             }
-            Err(error) => wrong.push(format!("{} says nothing: {error}", group.name(index))),
+            Err(error) => wrong.push(format!("{} did not respond: {error}", group.name(index))),
         }
     }
     if clusters.len() != 1 || clusters.contains("") {
-        wrong.push(format!("not one cluster: {clusters:?}"));
+        wrong.push(format!("expected a single cluster ID, got {clusters:?}"));
     }
     if ids.len() != group.len() || ids.contains(&0) {
-        wrong.push(format!("replica ids {ids:?}"));
+        wrong.push(format!("replica IDs are missing or not unique: {ids:?}"));
     }
     let stream = Stream::start(host, group, 1)?;
     stream.probe().await?;

@@ -12,7 +12,7 @@ use crate::{
     history,
     host::Host,
     load::{
-        Checked, Counts, Follower, History, Workload, WorkloadOptions, conclude,
+        Checked, Counts, EventWatcher, History, Workload, WorkloadOptions, conclude,
         registers::{RegisterClients, RegisterFleet, Registers, RegistersOptions},
     },
     proc::{Group, GroupOptions},
@@ -21,30 +21,31 @@ use crate::{
     wait::until,
 };
 
-/// How long a replica may take to serve again, or a group to elect: far above what either takes.
+/// Timeout for a replica to become ready or a group to elect a leader. Much longer than either
+/// normally takes.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Longest pause between a replica's return and the next kill, milliseconds. It is drawn by chance, so that
-/// kills meet the group in many states.
+/// Maximum random delay between a replica's recovery and the next kill, in milliseconds. The
+/// randomness makes kills hit many different states.
 const LONGEST_PAUSE_MS: u64 = 500;
 
-/// Which replicas a blow kills at once.
+/// The replicas to kill in each round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Victims {
-    /// The one that leads
+    /// The current leader
     #[default]
     Leader,
-    /// One that follows
+    /// One follower
     Follower,
-    /// The leader and as many others as make a majority
+    /// The leader and enough followers to form a majority
     Majority,
-    /// All of them
+    /// All replicas
     All,
 }
 
 impl Victims {
-    /// The indices of those to kill, of `replicas`.
+    /// Returns the indices to kill in a group of `replicas` members.
     fn of(self, leader: usize, replicas: usize) -> Vec<usize> {
         let (skipped, count) = match self {
             Self::Leader => (0, 1),
@@ -56,54 +57,55 @@ impl Victims {
     }
 }
 
-/// `navarch-chaos kills`
+/// Options for `navarch-chaos kills`.
 #[derive(Args, Clone, Debug)]
 pub struct KillsOptions {
-    /// How often
+    /// Number of rounds
     #[arg(long, default_value_t = 100)]
     pub count: usize,
-    /// Whom to kill each time
+    /// Replicas to kill in each round
     #[arg(long, value_enum, default_value_t)]
     pub victims: Victims,
-    /// Clients that write
+    /// Number of writing clients
     #[arg(long, default_value_t = 8)]
     pub clients: usize,
-    /// How long a killed replica stays away
+    /// How long a killed replica stays down
     #[arg(long, default_value = "500ms", value_parser = parse_duration)]
     pub down: Duration,
-    /// Pools whose targets are registers that three clients each set and read at once
+    /// Number of pools whose targets serve as registers, each read and written by three concurrent
+    /// clients
     #[arg(long, default_value_t = 4)]
     pub registers: u32,
-    /// Where what clients asked and were told is written, a JSON object a line
+    /// File to write the history of client calls to, one JSON object per line
     #[arg(long, value_name = "FILE")]
     pub history: Option<PathBuf>,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos kills`.
 #[derive(Clone, Debug, Serialize)]
 pub struct KillsReport {
-    /// Blows.
+    /// The number of rounds.
     pub kills: usize,
-    /// Whom each of them killed.
+    /// The replicas killed in each round.
     pub victims: Victims,
-    /// What the clients did.
+    /// The counts of client calls.
     pub counts: Counts,
-    /// Why writes failed, if any did.
+    /// The error messages of failed writes.
     pub failures: Vec<String>,
-    /// From a kill until a write was acknowledged that had begun after it.
+    /// The time from a kill until a new write was acknowledged.
     pub gap: Spread,
-    /// What the check went through.
+    /// The summary of the final check.
     pub checked: Checked,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Kills the leader, or others, again and again while clients write and read, and then checks every replica against what
-/// the clients were told.
+/// Repeatedly kills replicas under read and write load, then checks every replica against the
+/// client history.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out; a group that does not come back is such an error.
+/// Fails if the run cannot be completed, including when the group does not recover.
 pub async fn kills(
     host: &Host,
     group: GroupOptions,
@@ -112,7 +114,7 @@ pub async fn kills(
     let fleet = RegisterFleet::new(group.fleet.clone(), options.registers);
     let mut group = Group::start(host, GroupOptions { fleet: fleet.file(), ..group }).await?;
     let load = WorkloadOptions { writers: options.clients, ..WorkloadOptions::default() };
-    let follower = Follower::start(host, group.client()?, 0);
+    let follower = EventWatcher::start(host, group.client()?, 0);
     let workload = Workload::start(host, &group, load)?;
     let history = workload.history();
     let (clients, record) = (RegisterClients::of(&group)?, history.recorder());
@@ -120,7 +122,7 @@ pub async fn kills(
     let registers = Registers::start(host, &clients, &fleet, record, RegistersOptions::default());
     let registers = registers.await?;
     let mut gaps = Vec::new();
-    let struck = strike(host, &mut group, &history, &options, &mut gaps).await;
+    let struck = kill_repeatedly(host, &mut group, &history, &options, &mut gaps).await;
     registers.stop().await;
     let history = workload.stop().await;
     let checked = match struck {
@@ -146,7 +148,7 @@ pub async fn kills(
     })
 }
 
-async fn strike(
+async fn kill_repeatedly(
     host: &Host,
     group: &mut Group,
     history: &History,
@@ -156,11 +158,11 @@ async fn strike(
     let start = host.clock.now();
     written_since(host, history, start).await?;
     for kill in 1..=options.count {
-        let gap = blow(host, group, history, options).await?;
+        let gap = kill_and_restart(host, group, history, options).await?;
         gaps.push(gap);
         let (writes, violations) = (history.counts().writes, history.violations().len());
-        let told = format!("gap {gap:.1?}; {writes} writes, {violations} violations");
-        progress::say(kill, options.count, &told);
+        let details = format!("gap {gap:.1?}; {writes} writes, {violations} violations");
+        progress::print_progress(kill, options.count, &details);
         let pause_ms = rand::rng().random_range(0..=LONGEST_PAUSE_MS);
         host.clock.sleep(Duration::from_millis(pause_ms)).await;
         group.check_running()?;
@@ -168,8 +170,8 @@ async fn strike(
     Ok(())
 }
 
-/// Kills, waits, and starts again whom it killed; answers how long writes were without an acknowledgement.
-async fn blow(
+/// Kills and restarts the victims once, and returns the write downtime.
+async fn kill_and_restart(
     host: &Host,
     group: &mut Group,
     history: &History,
@@ -199,12 +201,12 @@ async fn blow(
     Ok(gap)
 }
 
-/// Waits until a write is acknowledged that began after `moment`.
+/// Waits until a write that started after `moment` is acknowledged.
 async fn written_since(host: &Host, history: &History, moment: Instant) -> Result<(), ChaosError> {
     until(host, "an acknowledged write", LIMIT, || {
-        let written = history.youngest_write().is_some_and(|begun| begun > moment);
-        let standing = || format!("{:?}, {:?}", history.counts(), history.failures());
-        std::future::ready(if written { Ok(()) } else { Err(standing()) })
+        let written = history.latest_write().is_some_and(|begun| begun > moment);
+        let status = || format!("{:?}, {:?}", history.counts(), history.failures());
+        std::future::ready(if written { Ok(()) } else { Err(status()) })
     })
     .await
 }
@@ -216,10 +218,10 @@ impl Report for KillsReport {
         let mut rows = vec![
             vec![format!("killed ({:?})", self.victims).to_lowercase(), self.kills.to_string()],
             vec!["writes".to_owned(), format!("{writes} acknowledged, {failed_writes} failed")],
-            vec!["repeats under a request id".to_owned(), repeats.to_string()],
+            vec!["retries with the same request ID".to_owned(), repeats.to_string()],
             vec!["reads".to_owned(), format!("{reads} answered, {failed_reads} failed")],
             vec!["kill to next write".to_owned(), self.gap.words()],
-            vec!["checked".to_owned(), format!("{nodes} nodes, {orders} orders")],
+            vec!["checked".to_owned(), format!("{nodes} nodes, {orders} commands")],
             vec!["state hash".to_owned(), format!("{state_hash} at {applied_index}")],
         ];
         rows.extend(invariants.iter().map(InvariantRecord::row));
@@ -237,9 +239,8 @@ impl Report for KillsReport {
 mod tests {
     use super::*;
 
-    /// Without it a blow that should end the group could leave it a majority.
     #[test]
-    fn blows_kill_whom_they_name() {
+    fn victim_selection_returns_expected_replica_indices() {
         let table = [
             (Victims::Leader, vec![2]),
             (Victims::Follower, vec![0]),

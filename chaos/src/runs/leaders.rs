@@ -20,62 +20,64 @@ use crate::{
     wait::until,
 };
 
-/// How long a replica may take to serve, or a group to elect: far above what it takes.
+/// Timeout for a replica to become ready or a group to elect a leader. Much longer than either
+/// normally takes.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How long a replica that was killed stays away.
-const AWAY: Duration = Duration::from_secs(3);
-/// One node for so many that beat is registered at the end and never beats. They show that losses are seen at all, and
-/// are fewer than may be declared lost in a minute.
-const FOR_ONE_MUTE: usize = 20;
-/// The load is ended by us, long before this.
-const FOR_EVER: &str = "24h";
+/// How long a killed replica stays down.
+const DOWNTIME: Duration = Duration::from_secs(3);
+/// Number of live nodes per control node. Control nodes register at the end and never send
+/// heartbeats, which proves that loss detection works. They stay below the per-minute limit on lost
+/// nodes.
+const NODES_PER_CONTROL_NODE: usize = 20;
+/// Duration passed to the heartbeat generator. The run stops it much earlier.
+const LOAD_DURATION: &str = "24h";
 
-/// `navarch-chaos leaders`
+/// Options for `navarch-chaos leaders`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct LeadersOptions {
-    /// Nodes that beat all the time
+    /// Number of nodes that send heartbeats throughout the run
     #[arg(long, default_value_t = 1_000)]
     pub nodes: usize,
-    /// Between two beats of a node; it is lost after three intervals without one
+    /// Heartbeat interval; a node is declared lost after three intervals without a heartbeat
     #[arg(long, default_value = "2s", value_parser = parse_duration)]
     pub interval: Duration,
-    /// Leaders to freeze, each for five intervals: longer than a node may be silent
+    /// Number of leaders to pause, each for five intervals, which exceeds the heartbeat timeout
     #[arg(long, default_value_t = 5)]
     pub freezes: usize,
-    /// How long leaders are killed afterwards
+    /// Duration of the phase that kills leaders
     #[arg(long, default_value = "10m", value_parser = parse_duration)]
     pub kill_for: Duration,
-    /// Between two kills
+    /// Interval between kills
     #[arg(long, default_value = "20s", value_parser = parse_duration)]
     pub every: Duration,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos leaders`.
 #[derive(Clone, Debug, Serialize)]
 pub struct LeadersReport {
-    /// Nodes that beat.
+    /// The number of nodes that sent heartbeats.
     pub nodes: usize,
-    /// Leaders frozen, each until long after another led.
+    /// The number of leaders that were paused until well after a new election.
     pub frozen: usize,
-    /// Leaders killed.
+    /// The number of leaders killed.
     pub killed: usize,
-    /// Sessions that the journal tells of.
+    /// The number of leader sessions in the event log.
     pub sessions: usize,
-    /// Nodes declared lost while they beat.
+    /// The number of nodes declared lost although they sent heartbeats.
     pub lost: usize,
-    /// Nodes that were registered at the end and never beat.
+    /// The number of control nodes, which never sent heartbeats.
     pub mute: usize,
-    /// Those of them that were declared lost.
+    /// The number of control nodes that were declared lost.
     pub mute_lost: usize,
-    /// What must not be: a node lost that beat, or none lost that did not.
+    /// Violations, such as a live node declared lost or a control node not declared lost.
     pub violations: Vec<String>,
 }
 
-/// Freezes and kills leaders under nodes that beat: none of them may be declared lost.
+/// Pauses and kills leaders while nodes send heartbeats, and checks that no node is declared lost.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn leaders(
     host: &Host,
     group: GroupOptions,
@@ -87,18 +89,18 @@ pub async fn leaders(
     let client = group.client()?;
     let mut run = Run { host, group, client, options, frozen: 0, killed: 0 };
     tokio::select! {
-        ended = beat(&program, addresses, options) => {
+        ended = send_heartbeats(&program, addresses, options) => {
             let problem = match ended {
-                Ok(()) => "ended before the run did".to_owned(),
+                Ok(()) => "exited before the run finished".to_owned(),
                 Err(error) => error.to_string(),
             };
-            Err(ChaosError::Tool { program: "the load of heartbeats".to_owned(), problem })
+            Err(ChaosError::Tool { program: "the heartbeat generator".to_owned(), problem })
         }
-        report = run.strike() => report,
+        report = run.inject_faults() => report,
     }
 }
 
-async fn beat(
+async fn send_heartbeats(
     program: &Path,
     addresses: Vec<String>,
     options: LeadersOptions,
@@ -106,7 +108,7 @@ async fn beat(
     let nodes = options.nodes.to_string();
     let interval = format!("{}ms", options.interval.as_millis());
     let arguments =
-        ["heartbeats", "--nodes", &nodes, "--interval", &interval, "--duration", FOR_EVER];
+        ["heartbeats", "--nodes", &nodes, "--interval", &interval, "--duration", LOAD_DURATION];
     bench::<super::bench::Bench>(program, &addresses, &arguments.map(str::to_owned)).await.map(drop)
 }
 
@@ -120,9 +122,9 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn strike(&mut self) -> Result<LeadersReport, ChaosError> {
+    async fn inject_faults(&mut self) -> Result<LeadersReport, ChaosError> {
         self.registered(self.options.nodes).await?;
-        // Each has beaten once.
+        // After this delay, every node has sent at least one heartbeat.
         self.host.clock.sleep(self.options.interval * 2).await;
         while self.frozen < self.options.freezes {
             self.freeze().await?;
@@ -131,7 +133,7 @@ impl Run<'_> {
         while self.host.clock.now() < end {
             self.kill(self.host.clock.now() + self.options.every).await?;
         }
-        // Whoever was to be lost by a new leader is lost by now.
+        // This delay gives a new leader enough time to wrongly declare nodes lost.
         self.host.clock.sleep(self.options.interval * 6).await;
         let events = journal(&self.client, 0).await?;
         let count = |kind: &str| events.iter().filter(|event| event.kind == kind).count();
@@ -146,7 +148,7 @@ impl Run<'_> {
             mute_lost: self.mute_lost(last).await?,
             violations: Vec::new(),
         };
-        report.violations = report.complaints();
+        report.violations = report.problems();
         Ok(report)
     }
 
@@ -162,7 +164,7 @@ impl Run<'_> {
         .await
     }
 
-    /// The leader stands still, another one leads, and then the old one goes on where it was.
+    /// Pauses the leader long enough for another to be elected, then resumes it.
     async fn freeze(&mut self) -> Result<(), ChaosError> {
         let leader = self.group.leader(LIMIT).await?;
         self.group.pause(leader)?;
@@ -171,26 +173,27 @@ impl Run<'_> {
         self.group.wait_ready(leader, LIMIT).await?;
         self.host.clock.sleep(self.options.interval * 3).await;
         self.frozen += 1;
-        progress::say(self.frozen, self.options.freezes, "leaders frozen");
+        progress::print_progress(self.frozen, self.options.freezes, "leaders paused");
         Ok(())
     }
 
     async fn kill(&mut self, next: Instant) -> Result<(), ChaosError> {
         let leader = self.group.leader(LIMIT).await?;
         self.group.kill(leader).await?;
-        self.host.clock.sleep(AWAY).await;
+        self.host.clock.sleep(DOWNTIME).await;
         self.group.bring_back(leader, LIMIT).await?;
         self.killed += 1;
-        progress::say(self.killed, 0, "leaders killed");
+        progress::print_progress(self.killed, 0, "leaders killed");
         self.host.clock.sleep_until(next).await;
         Ok(())
     }
 
     fn mute(&self) -> usize {
-        self.options.nodes.div_ceil(FOR_ONE_MUTE)
+        self.options.nodes.div_ceil(NODES_PER_CONTROL_NODE)
     }
 
-    /// Registers nodes that never beat beside the others, and counts those that are lost after the event `since`.
+    /// Registers control nodes that never send heartbeats, and counts how many are declared lost
+    /// after event `since`.
     async fn mute_lost(&self, since: u64) -> Result<usize, ChaosError> {
         for number in 0..self.mute() {
             let request = api::RegisterNodeRequest {
@@ -202,7 +205,7 @@ impl Run<'_> {
             };
             let options = CallOptions::within(LIMIT);
             let answer = self.client.call::<RegisterNode>(request, &options).await;
-            answer.map_err(ChaosError::call("register a mute node"))?;
+            answer.map_err(ChaosError::call("register a control node"))?;
         }
         let end = self.host.clock.now() + LIMIT;
         loop {
@@ -227,23 +230,28 @@ fn prepared(group: GroupOptions, options: LeadersOptions) -> GroupOptions {
 }
 
 impl LeadersReport {
-    fn complaints(&self) -> Vec<String> {
-        let mut complaints = Vec::new();
+    fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::new();
         if self.lost > 0 {
-            complaints
-                .push(format!("{} nodes were declared lost, and all of them beat", self.lost));
+            problems.push(format!(
+                "{} nodes were declared lost although they sent heartbeats",
+                self.lost
+            ));
         }
         if self.sessions < 1 + self.frozen + self.killed {
-            complaints
-                .push(format!("only {} sessions: not every blow hit the leader", self.sessions));
+            problems.push(format!(
+                "only {} sessions were opened, so not every fault hit the leader",
+                self.sessions
+            ));
         }
         if self.mute_lost < self.mute {
-            complaints.push(format!(
-                "of {} nodes that never beat {} were declared lost: a run that sees no losses shows nothing",
+            problems.push(format!(
+                "of {} nodes without heartbeats, only {} were declared lost, so loss detection \
+                 was not verified",
                 self.mute, self.mute_lost
             ));
         }
-        complaints
+        problems
     }
 }
 
@@ -251,12 +259,12 @@ impl Report for LeadersReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: &str, value: usize| vec![name.to_owned(), value.to_string()];
         vec![
-            row("nodes that beat", self.nodes),
-            row("leaders frozen", self.frozen),
+            row("nodes sending heartbeats", self.nodes),
+            row("leaders paused", self.frozen),
             row("leaders killed", self.killed),
             row("sessions", self.sessions),
-            row("lost while they beat", self.lost),
-            vec!["lost that never beat".to_owned(), format!("{} of {}", self.mute_lost, self.mute)],
+            row("lost despite heartbeats", self.lost),
+            vec!["control nodes lost".to_owned(), format!("{} of {}", self.mute_lost, self.mute)],
         ]
     }
 

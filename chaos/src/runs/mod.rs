@@ -1,37 +1,36 @@
-//! The runs of the `navarch-chaos` binary.
+//! The subcommands of the `navarch-chaos` binary.
 //!
-//! | run | shows |
+//! | run | checks or measures |
 //! |---|---|
-//! | [`kills`](fn@kills) | nothing acknowledged is lost, nothing applied twice, no read stale, while leaders are killed |
-//! | [`availability`](fn@availability) | how long clients wait after each kind of fault, beside etcd |
-//! | [`power_loss`](fn@power_loss) | replicas that lose power lose nothing that was acknowledged |
-//! | [`formation`](fn@formation) | replicas killed while they form a group end as one group |
-//! | [`commands`](fn@commands) | each command to an agent is executed once, and its result recorded, while answers are lost |
-//! | [`outbox`](fn@outbox) | agents that are cut off and killed deliver every health event that they saw |
-//! | [`etcd`](fn@etcd) | durable writes beside three replicas of etcd |
-//! | [`fleet`](fn@fleet) | what a large fleet costs: memory, restarts, snapshots beside writes |
-//! | [`rest`](fn@rest) | elections, memory and processor time of a group that nothing happens to |
-//! | [`scale`](fn@scale) | how costs grow with the fleet |
-//! | [`leaders`](fn@leaders) | no node that beats is lost, whatever happens to leaders |
-//! | [`observers`](fn@observers) | observers are told of every change of health, whatever happens to leaders |
-//! | [`sim`](fn@sim) | the same in simulated time, for many seeds |
-//! | [`steps`](fn@steps) | nothing is bought twice, leaked or ended for no reason, at whatever step of a controller its leader dies |
-//! | [`upgrade`](fn@upgrade) | replicas of two releases work together, and no call fails while a group goes from one to the other |
-//! | [`orders`](fn@orders) | how soon many machines run that are asked for at once |
-//! | [`watchers`](fn@watchers) | how soon a watcher of the journal catches up, and what many cost writes |
-//! | [`cutoff`](fn@cutoff) | part of a pool is cut off: losses and replacements stop at the breaker, and none follows the return |
-//! | [`silence`](fn@silence) | a whole large fleet is cut off and comes back |
-//! | [`clocks`](fn@clocks) | no node that beats is lost because its clock is wrong |
-//! | [`mutants`](fn@mutants) | each planted bug is found by the invariant that should find it |
-//! | [`recheck`](fn@recheck) | what the history that an earlier run wrote shows by itself |
-//! | [`durability`](fn@durability) | each acknowledged write was synced on a majority before |
+//! | [`kills`](fn@kills) | no lost writes, duplicate writes or stale reads while leaders are killed |
+//! | [`availability`](fn@availability) | client downtime after each kind of fault, compared with etcd |
+//! | [`power_loss`](fn@power_loss) | acknowledged writes survive power loss |
+//! | [`formation`](fn@formation) | replicas that are killed during bootstrap still form a single group |
+//! | [`commands`](fn@commands) | each agent command runs once and its result is recorded, despite dropped responses |
+//! | [`outbox`](fn@outbox) | agents deliver every health event despite being disconnected and killed |
+//! | [`etcd`](fn@etcd) | durable write performance, compared with a three-member etcd cluster |
+//! | [`fleet`](fn@fleet) | memory, restart time and snapshot overhead for a large fleet |
+//! | [`rest`](fn@rest) | elections, memory and CPU time of an idle group |
+//! | [`scale`](fn@scale) | how resource usage and latency grow with fleet size |
+//! | [`leaders`](fn@leaders) | leader failures never cause a node that sends heartbeats to be declared lost |
+//! | [`observers`](fn@observers) | observers are notified of every health change despite leader failures |
+//! | [`sim`](fn@sim) | all invariants in simulated time, for many seeds |
+//! | [`steps`](fn@steps) | no duplicate, leaked or wrongly terminated instances when the leader crashes at any controller step |
+//! | [`upgrade`](fn@upgrade) | two releases interoperate, and no call fails during a rolling upgrade |
+//! | [`orders`](fn@orders) | the time to launch many instances concurrently |
+//! | [`watchers`](fn@watchers) | the catch-up time of an event watcher, and the effect of many watchers on writes |
+//! | [`cutoff`](fn@cutoff) | when part of a pool is disconnected, the breaker stops replacements, and none follow reconnection |
+//! | [`silence`](fn@silence) | a whole large fleet is disconnected and reconnects |
+//! | [`clocks`](fn@clocks) | clock skew never causes a node to be declared lost |
+//! | [`mutants`](fn@mutants) | each planted bug is detected by its expected invariant |
+//! | [`recheck`](fn@recheck) | the consistency of a saved history |
+//! | [`durability`](fn@durability) | each write was synced on a majority before it was acknowledged |
 
 mod availability;
 mod bench;
 mod build;
 mod clocks;
 mod commands;
-mod crowd;
 mod cutoff;
 mod durability;
 mod etcd;
@@ -52,6 +51,7 @@ mod silence;
 mod sim;
 mod steps;
 mod upgrade;
+mod watcher_load;
 mod watchers;
 
 pub use availability::{
@@ -77,6 +77,6 @@ pub use rest::{IdleReplica, RestOptions, RestReport, rest};
 pub use scale::{ScaleOptions, ScaleReport, scale};
 pub use silence::{SilenceOptions, SilenceReport, silence};
 pub use sim::{SimOptions, SimReport, play_here, replay, sim};
-pub use steps::{StepsOptions, StepsReport, Struck, steps};
+pub use steps::{CrashPointResult, StepsOptions, StepsReport, steps};
 pub use upgrade::{UpgradeOptions, upgrade};
 pub use watchers::{WatchersOptions, WatchersReport, Watching, watchers};

@@ -12,59 +12,59 @@ use super::{Build, ClocksOptions, KillsOptions, Victims, clocks, kills, progress
 use crate::{
     error::ChaosError,
     host::Host,
-    mutants::{Ground, HUNTS, Hunt},
+    mutants::{BugHuntRun, HUNTS, Hunt},
     proc::GroupOptions,
     record::{BugRecord, InvariantRecord, RunRecord, Verdict},
     report::{Report, millis_of},
 };
 
-/// Leaders, or whole groups, that are killed for one bug.
+/// Number of kill rounds per planted bug.
 const KILLS: usize = 5;
 
-/// `navarch-chaos mutants`
+/// Options for `navarch-chaos mutants`.
 #[derive(Args, Clone, Debug)]
 pub struct MutantsOptions {
-    /// Only these bugs
+    /// Test only these bugs
     #[arg(long, value_delimiter = ',')]
     pub only: Vec<String>,
-    /// Leave a record for the report in this folder
+    /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos mutants`.
 #[derive(Clone, Debug, Serialize)]
 pub struct MutantsReport {
-    /// One a bug, in the order of the list.
+    /// The result for each bug, in catalog order.
     pub bugs: Vec<Hunted>,
-    /// Bugs that were not found by the invariant that should find them.
+    /// One message for each bug that its expected invariants did not detect.
     pub violations: Vec<String>,
 }
 
-/// What came of one bug.
+/// The result of testing one planted bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct Hunted {
-    /// Its name.
+    /// The bug's name.
     pub bug: String,
-    /// The invariants one of which should be found broken.
+    /// The invariants of which at least one should report a violation.
     pub found_by: Vec<String>,
-    /// Those that were.
+    /// The invariants that reported a violation.
     pub broken: Vec<String>,
-    /// What the first of the expected ones told.
+    /// The evidence from the first expected invariant that was violated.
     pub told: String,
-    /// Why it is known not to be found; empty: it must be.
+    /// The reason why the bug is a known gap. Empty if the bug must be detected.
     pub gap: String,
-    /// Why the run came to no end; empty if it did.
+    /// The error that prevented the run from finishing, or empty if it finished.
     pub problem: String,
-    /// How long it took, seconds.
+    /// The duration of the run, in seconds.
     pub took_s: f64,
 }
 
-/// Runs the program with each planted bug, and tells whether the invariant that should find it does.
+/// Runs the binary with each planted bug and reports whether the expected invariant detects it.
 ///
 /// # Errors
 ///
-/// If the program has no planted bugs or an unknown one is named.
+/// Fails if the binary has no planted bugs or an unknown bug is requested.
 pub async fn mutants(
     host: &Host,
     group: GroupOptions,
@@ -74,7 +74,7 @@ pub async fn mutants(
     let is_known = |name: &&String| HUNTS.iter().any(|hunt| hunt.bug.name() == name.as_str());
     if let Some(unknown) = options.only.iter().find(|name| !is_known(name)) {
         let names: Vec<_> = HUNTS.iter().map(|hunt| hunt.bug.name()).collect();
-        let problem = format!("there is no bug {unknown:?}; there are {}", names.join(", "));
+        let problem = format!("unknown bug {unknown:?}; known bugs are {}", names.join(", "));
         return Err(ChaosError::Tool { program: "--only".to_owned(), problem });
     }
     let wanted = |hunt: &&Hunt| {
@@ -83,10 +83,14 @@ pub async fn mutants(
     let hunts: Vec<_> = HUNTS.iter().filter(wanted).collect();
     let (begun, started_unix_ms) = (host.clock.now(), host.clock.wall_ms());
     let mut report = MutantsReport { bugs: Vec::new(), violations: Vec::new() };
-    for (place, hunt) in hunts.iter().enumerate() {
+    for (index, hunt) in hunts.iter().enumerate() {
         let hunted = hunted(host, group.clone(), hunt).await;
-        report.violations.extend(hunted.complaint());
-        progress::say(place + 1, hunts.len(), &format!("{}: {:?}", hunted.bug, hunted.broken));
+        report.violations.extend(hunted.violation());
+        progress::print_progress(
+            index + 1,
+            hunts.len(),
+            &format!("{}: {:?}", hunted.bug, hunted.broken),
+        );
         report.bugs.push(hunted);
     }
     if let Some(directory) = &options.record {
@@ -104,14 +108,15 @@ pub async fn mutants(
     Ok(report)
 }
 
-/// A program without planted bugs would show that none is found.
+/// Checks that the binary was built with planted bugs, since every bug would otherwise be reported
+/// as missed.
 fn check_program(program: &Path) -> Result<(), ChaosError> {
-    let read = fs::read(program).map_err(ChaosError::system("read the program"))?;
+    let read = fs::read(program).map_err(ChaosError::system("read the binary"))?;
     if read.windows(VARIABLE.len()).any(|bytes| bytes == VARIABLE.as_bytes()) {
         return Ok(());
     }
-    let problem = "it has no planted bugs; build one with `cargo build --features planted-bugs` and name it with \
-                   --navarch";
+    let problem = "this binary has no planted bugs; build one with `cargo build --features planted-bugs` \
+         and pass it with --navarch";
     Err(ChaosError::Tool { program: program.display().to_string(), problem: problem.to_owned() })
 }
 
@@ -120,12 +125,12 @@ async fn hunted(host: &Host, group: GroupOptions, hunt: &Hunt) -> Hunted {
     let environment = group.environment.iter().cloned().chain([planted]).collect();
     let group = GroupOptions { environment, ..group };
     let began = host.clock.now();
-    let told = host.clock.timeout(hunt.limit, judged(host, group, hunt)).await;
+    let finished = host.clock.timeout(hunt.limit, judged(host, group, hunt)).await;
     let took_s = host.clock.now().since(began).as_secs_f64();
-    let (records, problem) = match told {
+    let (records, problem) = match finished {
         Ok(Ok(records)) => (records, String::new()),
         Ok(Err(error)) => (Vec::new(), error.to_string()),
-        Err(_) => (Vec::new(), format!("it came to no end within {:?}", hunt.limit)),
+        Err(_) => (Vec::new(), format!("the run did not finish within {:?}", hunt.limit)),
     };
     let broken: Vec<_> =
         records.iter().filter(|record| record.verdict == Verdict::Violated).collect();
@@ -141,7 +146,7 @@ async fn hunted(host: &Host, group: GroupOptions, hunt: &Hunt) -> Hunted {
     }
 }
 
-/// What the invariants of a run came to.
+/// Performs the run that should expose the bug, and returns its invariant results.
 async fn judged(
     host: &Host,
     group: GroupOptions,
@@ -156,18 +161,22 @@ async fn judged(
         history: None,
     };
     Ok(match looked_for.ground {
-        Ground::KillsOfLeaders => kills(host, group, of(Victims::Leader)).await?.checked.invariants,
-        Ground::KillsOfAll => kills(host, group, of(Victims::All)).await?.checked.invariants,
-        Ground::Clocks => {
+        BugHuntRun::KillsOfLeaders => {
+            kills(host, group, of(Victims::Leader)).await?.checked.invariants
+        }
+        BugHuntRun::KillsOfAll => kills(host, group, of(Victims::All)).await?.checked.invariants,
+        BugHuntRun::Clocks => {
             let options = ClocksOptions { nodes: 30, duration: Duration::from_secs(10) };
             clocks(host, group, options).await?.invariants
         }
-        Ground::Simulation(seeds) => hunt(host, looked_for.bug, looked_for.found_by, seeds).await?,
+        BugHuntRun::Simulation(seeds) => {
+            hunt(host, looked_for.bug, looked_for.found_by, seeds).await?
+        }
     })
 }
 
 impl Hunted {
-    /// As it is left for the report.
+    /// Converts the result to a record for the report.
     fn record(&self) -> BugRecord {
         BugRecord {
             bug: self.bug.clone(),
@@ -178,35 +187,42 @@ impl Hunted {
         }
     }
 
-    /// Those that should find it and did.
+    /// Returns the expected invariants that detected the bug.
     fn found(&self) -> impl Iterator<Item = &str> {
         self.broken.iter().filter(|name| self.found_by.contains(name)).map(String::as_str)
     }
 
-    /// A gap in the suite that was not known, or one that is none any more.
-    fn complaint(&self) -> Option<String> {
+    /// Returns a violation if the bug was unexpectedly missed, or was detected despite being listed
+    /// as a known gap.
+    fn violation(&self) -> Option<String> {
         let Self { bug, found_by, broken, problem, .. } = self;
         let is_found = self.found().next().is_some();
         if !self.gap.is_empty() {
-            return is_found.then(|| format!("{bug} was found: it is no known gap any more"));
+            return is_found.then(|| {
+                format!("{bug} was detected, so it should no longer be listed as a known gap")
+            });
         }
-        let why = if problem.is_empty() { format!("broken: {broken:?}") } else { problem.clone() };
+        let why = if problem.is_empty() {
+            format!("violated invariants: {broken:?}")
+        } else {
+            problem.clone()
+        };
         (!is_found).then(|| format!("{bug} was not found by {found_by:?}; {why}"))
     }
 }
 
 impl Report for MutantsReport {
     fn rows(&self) -> Vec<Vec<String>> {
-        let head = ["bug", "found by", "took", "told"].map(str::to_owned).to_vec();
+        let head = ["bug", "found by", "took", "evidence"].map(str::to_owned).to_vec();
         let row = |hunted: &Hunted| {
             let found: Vec<_> = hunted.found().collect();
-            let told = if found.is_empty() && !hunted.gap.is_empty() {
+            let evidence = if found.is_empty() && !hunted.gap.is_empty() {
                 format!("known gap: {}", hunted.gap)
             } else {
                 hunted.told.chars().take(160).collect()
             };
             let took = format!("{:.0} s", hunted.took_s);
-            vec![hunted.bug.clone(), found.join(", "), took, told]
+            vec![hunted.bug.clone(), found.join(", "), took, evidence]
         };
         [head].into_iter().chain(self.bugs.iter().map(row)).collect()
     }
@@ -220,9 +236,8 @@ impl Report for MutantsReport {
 mod tests {
     use super::*;
 
-    /// Without it a bug that breaks something else, or nothing at all, could count as found.
     #[test]
-    fn a_bug_is_found_by_name_or_not_at_all() {
+    fn bug_counts_as_detected_only_by_an_expected_invariant() {
         let hunted = |broken: &[&str]| Hunted {
             bug: "skip-sync".to_owned(),
             found_by: vec!["acknowledged-kept".to_owned()],
@@ -232,11 +247,14 @@ mod tests {
             problem: String::new(),
             took_s: 1.0,
         };
-        assert_eq!(hunted(&["no-phantom", "acknowledged-kept"]).complaint(), None);
-        assert!(hunted(&["no-phantom"]).complaint().is_some());
-        assert!(hunted(&[]).complaint().is_some());
-        let gap = |broken| Hunted { gap: "nobody looks there".to_owned(), ..hunted(broken) };
-        assert_eq!(gap(&[]).complaint(), None);
-        assert!(gap(&["acknowledged-kept"]).complaint().is_some(), "it is a gap no more");
+        assert_eq!(hunted(&["no-phantom", "acknowledged-kept"]).violation(), None);
+        assert!(hunted(&["no-phantom"]).violation().is_some());
+        assert!(hunted(&[]).violation().is_some());
+        let gap = |broken| Hunted { gap: "not covered".to_owned(), ..hunted(broken) };
+        assert_eq!(gap(&[]).violation(), None);
+        assert!(
+            gap(&["acknowledged-kept"]).violation().is_some(),
+            "a detected bug must not stay listed as a known gap"
+        );
     }
 }

@@ -19,79 +19,83 @@ use crate::{
     wait::until,
 };
 
-/// Limit of one call.
+/// Timeout for each API call.
 const CALL_LIMIT: Duration = Duration::from_secs(25);
-/// How often the pool is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// The run gives up after so many times what the rate allows.
-const PATIENCE: u32 = 10;
-/// All machines run within this much more than the time that the provider's rate takes for them, percent.
-const MOST_OVER_PERCENT: f64 = 10.0;
+/// Interval between polls of the pool.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The run times out after this multiple of the expected duration.
+const TIMEOUT_FACTOR: u32 = 10;
+/// Target for how much longer launching may take than the provider's rate limit requires, in
+/// percent.
+const MAX_OVER_PERCENT: f64 = 10.0;
 const POOL: &str = "burst";
 
-/// `navarch-chaos orders`
+/// Options for `navarch-chaos orders`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct OrdersOptions {
-    /// Machines that are asked for at once
+    /// Number of instances to request in one scale-up
     #[arg(long, default_value_t = 1_000)]
     pub machines: u32,
-    /// Calls a second that the provider allows
+    /// The provider's rate limit, in calls per second
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
     pub rate: u32,
-    /// How long the provider takes for each answer
+    /// The provider's latency per call
     #[arg(long, default_value = "200ms", value_parser = parse_duration)]
     pub latency: Duration,
-    /// Fail where the figures are below what Navarch claims
+    /// Fail if the results miss Navarch's documented performance targets
     #[arg(long)]
     pub judge: bool,
-    /// By which API machines are bought; a cloud's own limits take the place of the rate
+    /// Cloud API used to launch instances; APIs other than http use that cloud's limits instead of
+    /// --rate
     #[arg(long, value_enum, default_value_t)]
     pub cloud: CloudApi,
 }
 
 impl OrdersOptions {
-    /// How long the provider's limits take for all machines.
+    /// Returns the minimum time that the provider's rate limit requires for all launches.
     fn takes(self) -> Duration {
         match self.cloud {
-            // Five launches at once, and two a second after them: "Request throttling for the Amazon EC2 API".
+            // EC2 allows a burst of five launches, then two per second. Source: "Request throttling
+            // for the Amazon EC2 API".
             CloudApi::Aws => Duration::from_millis(500) * self.machines.saturating_sub(5),
             _ => Duration::from_secs(1) * self.machines / self.rate.max(1),
         }
     }
 }
 
-/// What came of it.
+/// The results of `navarch-chaos orders`.
 #[derive(Clone, Debug, Serialize)]
 pub struct OrdersReport {
-    /// Machines that were asked for.
+    /// The number of instances requested.
     pub machines: u32,
-    /// What the provider's rate takes for them, seconds.
+    /// The minimum time that the provider's rate limit requires, in seconds.
     pub rate_takes_s: f64,
-    /// From the request until the provider had sold all, seconds.
+    /// The time from the request until the provider accepted all launches, in seconds.
     pub bought_s: f64,
-    /// From the request until all ran, seconds.
+    /// The time from the request until all instances were running, in seconds.
     pub running_s: f64,
-    /// How much longer than the rate takes, percent.
+    /// How much longer the launches took than the rate limit requires, in percent.
     pub over_percent: f64,
-    /// Most calls that the provider saw in a second.
+    /// The highest number of calls that the provider received in one second.
     pub busiest_second: usize,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Asks for many machines at once of a provider that is slow to answer and allows so many calls a second; measures how
-/// long it takes until all run.
+/// Requests many instances from a slow, rate-limited provider and measures the time until all are
+/// running.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out, or they do not all run.
+/// Fails if the run cannot be completed or some instances never run.
 pub async fn orders(
     host: &Host,
     group: GroupOptions,
     options: OrdersOptions,
 ) -> Result<OrdersReport, ChaosError> {
-    let folder = tempfile::tempdir().map_err(ChaosError::system("make a folder"))?;
-    let first = CloudApi::sections(folder.path()).map_err(ChaosError::system("write a key"))?;
+    let folder = tempfile::tempdir().map_err(ChaosError::system("create a temporary directory"))?;
+    let first =
+        CloudApi::sections(folder.path()).map_err(ChaosError::system("write the join key"))?;
     let group = Group::start(host, prepared(group, options, &first)).await?;
     let cloud = group.cloud_address();
     slow_down(host, &cloud, options.latency).await?;
@@ -99,7 +103,7 @@ pub async fn orders(
     let rate_takes = options.takes();
     wait_for_pool(host, &client).await?;
     let began = host.clock.now();
-    let mut bought = None;
+    let mut launched = None;
     let scale = api::ScalePoolRequest {
         name: POOL.to_owned(),
         nodes: options.machines,
@@ -107,44 +111,45 @@ pub async fn orders(
     };
     let scaled = client.call::<ScalePool>(scale, &CallOptions::within(CALL_LIMIT)).await;
     scaled.map_err(ChaosError::call("scale the pool"))?;
-    let end = began + (rate_takes + Duration::from_secs(10)) * PATIENCE;
+    let end = began + (rate_takes + Duration::from_secs(10)) * TIMEOUT_FACTOR;
     let running = loop {
-        let pool = look(&client).await?;
-        let (sold, run) = (pool.size - pool.provisioning, pool.running);
-        if sold == options.machines {
-            bought.get_or_insert_with(|| host.clock.now().since(began));
+        let pool = get_pool(&client).await?;
+        let (accepted, run) = (pool.size - pool.provisioning, pool.running);
+        if accepted == options.machines {
+            launched.get_or_insert_with(|| host.clock.now().since(began));
         }
         if run == options.machines {
             break host.clock.now().since(began);
         }
-        give_up_after(host, end, run, options.machines)?;
-        host.clock.sleep(LOOK_EVERY).await;
+        check_deadline(host, end, run, options.machines)?;
+        host.clock.sleep(POLL_INTERVAL).await;
     };
     let ledger = http::get(host, &cloud, "/v1/ledger", CALL_LIMIT).await;
     let ledger = ledger.map_err(|problem| tool(&problem))?.body;
-    Ok(judged(options, (rate_takes, bought.unwrap_or(running), running), &ledger))
+    Ok(judged(options, (rate_takes, launched.unwrap_or(running), running), &ledger))
 }
 
-/// A new group takes what the first release does not know a little later.
+/// Waits for the pool to exist. A new group applies configuration that needs a higher feature level
+/// after a short delay.
 async fn wait_for_pool(host: &Host, client: &Client) -> Result<(), ChaosError> {
-    until(host, "the pool", CALL_LIMIT, || async {
-        look(client).await.map(drop).map_err(|error| error.to_string())
+    until(host, "creation of the pool", CALL_LIMIT, || async {
+        get_pool(client).await.map(drop).map_err(|error| error.to_string())
     })
     .await
 }
 
-async fn look(client: &Client) -> Result<api::PoolInfo, ChaosError> {
+async fn get_pool(client: &Client) -> Result<api::PoolInfo, ChaosError> {
     let request = api::GetPoolRequest { name: POOL.to_owned() };
     let answer = client.call::<GetPool>(request, &CallOptions::within(CALL_LIMIT)).await;
-    let answer = answer.map_err(ChaosError::call("look at the pool"))?;
-    answer.message.pool.ok_or_else(|| tool("the pool is not told"))
+    let answer = answer.map_err(ChaosError::call("get the pool"))?;
+    answer.message.pool.ok_or_else(|| tool("the response contains no pool"))
 }
 
-fn give_up_after(host: &Host, end: Instant, run: u32, of: u32) -> Result<(), ChaosError> {
+fn check_deadline(host: &Host, end: Instant, run: u32, of: u32) -> Result<(), ChaosError> {
     if host.clock.now() < end {
         return Ok(());
     }
-    Err(tool(&format!("{run} of {of} machines run, and it takes far too long")))
+    Err(tool(&format!("timed out with {run} of {of} instances running")))
 }
 
 fn tool(problem: &str) -> ChaosError {
@@ -156,7 +161,7 @@ async fn slow_down(host: &Host, cloud: &str, latency: Duration) -> Result<(), Ch
         r#"{{"seed": 1, "faults": [{{"kind": "slow", "rate": 1.0, "delay_ms": {}}}]}}"#,
         latency.as_millis()
     );
-    until(host, "the delay of the cloud", CALL_LIMIT, || async {
+    until(host, "configuration of the cloud's latency", CALL_LIMIT, || async {
         let answer = http::put(host, cloud, ("/v1/faults", &plan), CALL_LIMIT).await?;
         if answer.status == 200 { Ok(()) } else { Err(answer.body) }
     })
@@ -198,26 +203,30 @@ pools:
 
 fn judged(
     options: OrdersOptions,
-    (rate_takes, bought, running): (Duration, Duration, Duration),
+    (rate_takes, launched, running): (Duration, Duration, Duration),
     ledger: &str,
 ) -> OrdersReport {
     let over_percent = 100.0 * (running.as_secs_f64() / rate_takes.as_secs_f64() - 1.0);
     let over_percent = (over_percent * 10.0).round() / 10.0;
     let calls = Calls::read(ledger);
-    let mut violations = calls.bought_twice.clone();
-    if calls.bought != options.machines as usize {
-        violations.push(format!("{} machines bought for {}", calls.bought, options.machines));
-    }
-    if options.judge && over_percent > MOST_OVER_PERCENT {
+    let mut violations = calls.launched_twice.clone();
+    if calls.launched != options.machines as usize {
         violations.push(format!(
-            "{over_percent} % longer than the provider's rate takes, {MOST_OVER_PERCENT} % is claimed"
+            "{} instances were launched, but {} were requested",
+            calls.launched, options.machines
+        ));
+    }
+    if options.judge && over_percent > MAX_OVER_PERCENT {
+        violations.push(format!(
+            "launching took {over_percent} % longer than the rate limit requires; the target is \
+             {MAX_OVER_PERCENT} %"
         ));
     }
     let seconds = |time: Duration| millis(time) / 1_000.0;
     OrdersReport {
         machines: options.machines,
         rate_takes_s: seconds(rate_takes),
-        bought_s: seconds(bought),
+        bought_s: seconds(launched),
         running_s: seconds(running),
         over_percent,
         busiest_second: calls.busiest_second,
@@ -225,11 +234,11 @@ fn judged(
     }
 }
 
-/// What the cloud's ledger says.
+/// Statistics from the cloud's ledger.
 #[derive(Default)]
 struct Calls {
-    bought: usize,
-    bought_twice: Vec<String>,
+    launched: usize,
+    launched_twice: Vec<String>,
     busiest_second: usize,
 }
 
@@ -240,14 +249,16 @@ impl Calls {
         let mut calls = Self::default();
         let (mut keys, mut seconds) = (BTreeMap::new(), BTreeMap::<u64, usize>::new());
         for entry in &entries {
-            // Its own effects have no caller.
+            // Entries that the cloud creates by itself have no HTTP method.
             if !entry.method.is_empty() {
                 *seconds.entry(entry.at_ms / 1_000).or_default() += 1;
             }
             if entry.effect == Effect::Created {
-                calls.bought += 1;
+                calls.launched += 1;
                 if let Some(before) = keys.insert(entry.idempotency_key.clone(), entry.seq) {
-                    calls.bought_twice.push(format!("bought twice: {before} and {}", entry.seq));
+                    calls
+                        .launched_twice
+                        .push(format!("launched twice: ledger entries {before} and {}", entry.seq));
                 }
             }
         }
@@ -260,9 +271,9 @@ impl Report for OrdersReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         vec![
-            row("machines asked for at once", self.machines.to_string()),
-            row("the provider's rate takes", format!("{:.1} s", self.rate_takes_s)),
-            row("all bought after", format!("{:.1} s", self.bought_s)),
+            row("instances requested", self.machines.to_string()),
+            row("minimum time at the rate limit", format!("{:.1} s", self.rate_takes_s)),
+            row("all launched after", format!("{:.1} s", self.bought_s)),
             row(
                 "all running after",
                 format!("{:.1} s, {:+.1} %", self.running_s, self.over_percent),

@@ -21,64 +21,67 @@ use crate::{
     wait::until,
 };
 
-/// How long the first events may take, from the start of the agents.
+/// Timeout for the first events to arrive after the agents start.
 const START_LIMIT: Duration = Duration::from_secs(120);
-/// How long all events may take after the cut: agents that were away for long try about once a minute.
+/// Timeout for all events to arrive after reconnection. Agents retry about once a minute after a
+/// long outage.
 const HEAL_LIMIT: Duration = Duration::from_secs(240);
-/// The method that carries events.
+/// The gRPC method that carries health events.
 const REPORT_HEALTH: &str = "/navarch.ControlPlaneService/ReportHealth";
-/// Events of each node before the cut.
+/// Number of events per node before the partition.
 const BEFORE: u32 = 3;
 
-/// `navarch-chaos outbox`
+/// Options for `navarch-chaos outbox`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct OutboxOptions {
-    /// Agents, each a process
+    /// Number of agent processes
     #[arg(long, default_value_t = 2)]
     pub agents: usize,
-    /// How long they are cut off from all replicas
+    /// How long the agents are disconnected from all replicas
     #[arg(long, default_value = "10m", value_parser = parse_duration)]
     pub cut: Duration,
-    /// XIDs that each node has meanwhile, spread over the time
+    /// Number of XIDs per node, spread evenly over the disconnection
     #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u32).range(1..))]
     pub events: u32,
-    /// How often each agent is killed with -9 meanwhile; each time it is away for a part of the time
+    /// Number of times to kill each agent with SIGKILL while disconnected; it stays down briefly
+    /// each time
     #[arg(long, default_value_t = 3)]
     pub kills: u32,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos outbox`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct OutboxReport {
-    /// Agents.
+    /// The number of agents.
     pub agents: usize,
-    /// How long they were cut off, seconds.
+    /// How long the agents were disconnected, in seconds.
     pub cut_s: f64,
-    /// How often they were killed, all together.
+    /// The total number of agent kills.
     pub kills: u32,
-    /// XIDs that were written to the kernel logs.
+    /// The number of XIDs written to the kernel logs.
     pub written: usize,
-    /// Those of which a report was acknowledged.
+    /// The number of XIDs whose report was acknowledged.
     pub acknowledged: usize,
-    /// Those of which more than one report was acknowledged, under the same id.
+    /// The number of XIDs that were acknowledged more than once.
     pub repeated: usize,
-    /// How long after the cut the last one was acknowledged, seconds.
+    /// The time from reconnection until the last XID was acknowledged, in seconds.
     pub delivered_after_s: f64,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Node and mark of an XID, with the ids under which it was acknowledged, once for each report.
+/// Maps each XID's node and marker to the event ID in each acknowledged report.
 type Acknowledged = BTreeMap<(String, String), Vec<String>>;
 
 #[derive(Default)]
-struct Seen(Mutex<Acknowledged>);
+struct ReportLog(Mutex<Acknowledged>);
 
-/// Cuts agents off, kills them meanwhile, and reads from what went through which events the group acknowledged.
+/// Disconnects and kills agents while XIDs occur, then uses the proxies to check that the group
+/// acknowledged every event.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn outbox(
     host: &Host,
     group: GroupOptions,
@@ -92,13 +95,13 @@ pub async fn outbox(
         let log = kernel_log(directory).display().to_string();
         ["--fake-gpus", "8", "--kmsg", &log].map(str::to_owned).into()
     };
-    let seen = Arc::new(Seen::default());
-    let witness = {
+    let seen = Arc::new(ReportLog::default());
+    let observer = {
         let seen = Arc::clone(&seen);
         Arc::new(move |exchange| seen.note(&exchange))
     };
     let count = options.agents;
-    let mut agents = Agents::lay_out(host, (&group, &program), count, witness, arguments).await?;
+    let mut agents = Agents::lay_out(host, (&group, &program), count, observer, arguments).await?;
     let mut written = BTreeSet::new();
     for agent in agents.all() {
         append(&agent.directory, "")?;
@@ -106,15 +109,15 @@ pub async fn outbox(
     agents.start()?;
     begin(host, &agents, (&mut written, &seen)).await?;
     agents.cut(true);
-    strike(host, &mut agents, options, &mut written).await?;
+    inject_faults(host, &mut agents, options, &mut written).await?;
     agents.start()?;
     agents.cut(false);
     let healed = host.clock.now();
-    let all = until(host, "the acknowledgement of all events", HEAL_LIMIT, || {
+    let all = until(host, "acknowledgment of all events", HEAL_LIMIT, || {
         let missing = seen.missing(&written).len();
         std::future::ready(if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) })
     });
-    // What is missing then is told as such.
+    // A timeout is ignored here because missing events are reported as violations below.
     let _ = all.await;
     let delivered_after = host.clock.now().since(healed);
     let mut report = judged(&written, &seen.lock());
@@ -135,8 +138,8 @@ fn append(directory: &Path, text: &str) -> Result<(), ChaosError> {
     written.map_err(ChaosError::system("write a kernel log"))
 }
 
-/// Writes XID `number` of a node's life to its log, as the driver would.
-fn happen(
+/// Appends XID number `number` to a node's kernel log, in the driver's format.
+fn write_xid(
     (node, directory): (&str, &Path),
     number: u32,
     written: &mut BTreeSet<(String, String)>,
@@ -146,46 +149,48 @@ fn happen(
     let line = format!(
         "4,{number},{number}000,-;NVRM: Xid (PCI:0000:{bus:02x}:00): {code}, {mark}, name=job, Ch 00000008\n"
     );
-    // Between XIDs others write to the log, too.
+    // A real kernel log has unrelated lines between XIDs.
     append(directory, &format!("6,{number},{number}000,-;usb 1-1: new device\n{line}"))?;
     written.insert((node.to_owned(), mark));
     Ok(())
 }
 
-/// The first events, which show that all are heard: an agent that is new to a log begins at its end.
+/// Writes the initial events and waits for their delivery. It first waits for each agent to open
+/// its kernel log, because an agent starts reading a new log at the end.
 async fn begin(
     host: &Host,
     agents: &Agents,
-    (written, seen): (&mut BTreeSet<(String, String)>, &Seen),
+    (written, seen): (&mut BTreeSet<(String, String)>, &ReportLog),
 ) -> Result<(), ChaosError> {
     for agent in agents.all() {
         let queue = agent.directory.join("state/events.queue");
-        until(host, "the watch of a kernel log", START_LIMIT, || {
+        until(host, "the agent's opening of its kernel log", START_LIMIT, || {
             let begun = queue.metadata().is_ok_and(|queue| queue.len() > 0);
-            std::future::ready(if begun { Ok(()) } else { Err("not begun".to_owned()) })
+            std::future::ready(if begun { Ok(()) } else { Err("not started".to_owned()) })
         })
         .await?;
         for number in 0..BEFORE {
-            happen((&agent.node_id, &agent.directory), number, written)?;
+            write_xid((&agent.node_id, &agent.directory), number, written)?;
         }
     }
     let written = &*written;
-    until(host, "the first events", START_LIMIT, || {
+    until(host, "delivery of the first events", START_LIMIT, || {
         let missing = seen.missing(written).len();
         std::future::ready(if missing == 0 { Ok(()) } else { Err(format!("{missing} missing")) })
     })
     .await
 }
 
-/// The time of the cut: events happen throughout, and each agent dies and comes back.
-async fn strike(
+/// Runs the disconnected phase, generating events throughout while killing and restarting each
+/// agent.
+async fn inject_faults(
     host: &Host,
     agents: &mut Agents,
     options: OutboxOptions,
     written: &mut BTreeSet<(String, String)>,
 ) -> Result<(), ChaosError> {
     let began = host.clock.now();
-    // Each round of a life: three parts alive, one part dead.
+    // Each agent runs for three quarters of a round and is down for the last quarter.
     let round = options.events.div_ceil(options.kills + 1).max(1);
     for number in 0..options.events {
         host.clock.sleep_until(began + options.cut * number / options.events).await;
@@ -198,17 +203,17 @@ async fn strike(
             if of_round == 0 && agent.process.id().is_none() {
                 agent.process.start()?;
             }
-            happen((&agent.node_id, &agent.directory), BEFORE + number, written)?;
+            write_xid((&agent.node_id, &agent.directory), BEFORE + number, written)?;
         }
         if of_round == 0 {
-            progress::say(number as usize, options.events as usize, "events of each node");
+            progress::print_progress(number as usize, options.events as usize, "events per node");
         }
     }
     host.clock.sleep_until(began + options.cut).await;
     Ok(())
 }
 
-impl Seen {
+impl ReportLog {
     fn note(&self, exchange: &Exchange) {
         if exchange.path != REPORT_HEALTH || !exchange.accepted {
             return;
@@ -246,7 +251,9 @@ fn judged(written: &BTreeSet<(String, String)>, seen: &Acknowledged) -> OutboxRe
         report.repeated += usize::from(ids.len() > 1);
         let distinct: BTreeSet<_> = ids.iter().map(String::as_str).collect();
         if distinct.len() != 1 || distinct.contains("") {
-            report.violations.push(format!("the XID {mark} of {node} has the ids {distinct:?}"));
+            report.violations.push(format!(
+                "the XID {mark} of {node} should have one event ID, but has {distinct:?}"
+            ));
         }
         for id in distinct {
             if let Some(other) = owners.insert((node, id), mark) {
@@ -255,11 +262,11 @@ fn judged(written: &BTreeSet<(String, String)>, seen: &Acknowledged) -> OutboxRe
             }
         }
     }
-    let strangers = seen.keys().filter(|key| !written.contains(*key));
-    let strange = |(node, mark): &(String, String)| {
-        format!("{node} told of an XID that it never had: {mark}")
+    let unexpected = seen.keys().filter(|key| !written.contains(*key));
+    let describe = |(node, mark): &(String, String)| {
+        format!("{node} reported an XID that never occurred: {mark}")
     };
-    report.violations.extend(strangers.map(strange));
+    report.violations.extend(unexpected.map(describe));
     report
 }
 
@@ -268,12 +275,12 @@ impl Report for OutboxReport {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         vec![
             row("agents", self.agents.to_string()),
-            row("cut off for", format!("{:.0} s", self.cut_s)),
-            row("agents killed with -9 meanwhile", self.kills.to_string()),
+            row("disconnected for", format!("{:.0} s", self.cut_s)),
+            row("agents killed with SIGKILL", self.kills.to_string()),
             row("XIDs in the kernel logs", self.written.to_string()),
-            row("acknowledged by the group, by id", self.acknowledged.to_string()),
+            row("XIDs acknowledged", self.acknowledged.to_string()),
             row("acknowledged more than once", self.repeated.to_string()),
-            row("last one after the cut", format!("{:.1} s", self.delivered_after_s)),
+            row("last delivery after reconnecting", format!("{:.1} s", self.delivered_after_s)),
         ]
     }
 
@@ -286,9 +293,8 @@ impl Report for OutboxReport {
 mod tests {
     use super::*;
 
-    /// Without it a lost event, or one under two ids, would pass.
     #[test]
-    fn anything_but_one_id_for_each_is_a_violation() {
+    fn each_xid_must_be_acknowledged_with_one_unique_event_id() {
         let key = |mark: &str| ("n".to_owned(), mark.to_owned());
         let written: BTreeSet<_> = ["pid=1", "pid=2", "pid=3", "pid=4"].map(key).into();
         let ids = |ids: &[&str]| ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();

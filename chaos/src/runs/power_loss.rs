@@ -7,77 +7,77 @@ use serde::Serialize;
 use super::{Build, progress};
 use crate::{
     error::ChaosError,
-    faults::{Begun, Fault as _, PowerLoss, Powerless, Stage},
+    faults::{Fault as _, InjectOutcome, PowerLoss, PowerLossTarget, TestCluster},
     host::Host,
     invariants,
-    load::{Checked, Counts, Follower, History, Workload, WorkloadOptions, conclude},
+    load::{Checked, Counts, EventWatcher, History, Workload, WorkloadOptions, conclude},
     proc::{Group, GroupOptions},
     record::{FaultRecord, Injection, InvariantRecord, RunRecord, Verdict},
     report::{Report, millis_of},
-    shim::{Damage, Lever, Shim, Survivors},
+    shim::{Damage, FaultSwitch, Shim, UnsyncedWrites},
     wait::until,
 };
 
-/// How long a group may take to serve again.
+/// Timeout for the group to become ready again.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// The load before a cut lasts between these, milliseconds: cuts meet syncs, snapshots and elections at any point.
+/// Range of the random load duration before each power loss, in milliseconds, so that losses hit
+/// syncs, snapshots and elections at any point.
 const LOAD_MS: (usize, usize) = (200, 1_500);
 
-/// How much longer a sync takes in every other round, microseconds: as on a disk that turns.
+/// Extra sync latency in every other round, in microseconds, similar to a spinning disk.
 const SLOW_SYNC_US: i64 = 25_000;
 
-/// `navarch-chaos power-loss`
+/// Options for `navarch-chaos power-loss`.
 #[derive(Clone, Debug, Args)]
 pub struct PowerLossOptions {
-    /// Who loses power each time
+    /// Replicas that lose power in each round
     #[arg(long, value_enum, default_value_t)]
-    pub victims: Powerless,
-    /// How often
+    pub victims: PowerLossTarget,
+    /// Number of rounds
     #[arg(long, default_value_t = 20)]
     pub rounds: usize,
-    /// Clients that write
+    /// Number of writing clients
     #[arg(long, default_value_t = 8)]
     pub clients: usize,
-    /// Decides who loses power, when, and what survives of that which was not synced
+    /// Random seed for the victims, the timing, and which unsynced writes survive
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// Take nothing for synced that is written from the second round on, as a disk would that lies: this run must fail
+    /// Simulate a disk that ignores syncs, to validate the checks; the run is expected to fail
     #[arg(long)]
     pub pretend_unsynced: bool,
-    /// Leave a record for the report in this folder
+    /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos power-loss`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PowerLossReport {
-    /// Who lost power each time.
-    pub victims: Powerless,
-    /// The seed.
+    /// The replicas that lost power in each round.
+    pub victims: PowerLossTarget,
+    /// The random seed.
     pub seed: u64,
-    /// Cuts.
+    /// The number of power losses.
     pub cuts: usize,
-    /// What they did to the files, all together.
+    /// The total damage to the replicas' files.
     pub damage: Damage,
-    /// Cuts of a replica that had written something which was not synced.
+    /// The number of times that a replica lost power with unsynced data.
     pub with_unsynced: usize,
-    /// What the clients did.
+    /// The counts of client calls.
     pub counts: Counts,
-    /// What the check went through; `None` if the group did not come back.
+    /// The summary of the final check, or `None` if the group did not recover.
     pub checked: Option<Checked>,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Has replicas lose power under load, again and again, and checks that whatever was acknowledged is still there.
-///
-/// `Ok(Err(why))` where that cannot be tried on this machine.
+/// Repeatedly simulates power loss under load and checks that all acknowledged writes survive.
+/// Returns `Ok(Err(reason))` if this machine cannot run the test.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn power_loss(
     host: &Host,
     group: GroupOptions,
@@ -91,29 +91,29 @@ pub async fn power_loss(
     let program = group.program.clone();
     let group = Group::start(host, GroupOptions { shim: Some(shim), ..group }).await?;
     let load = WorkloadOptions { writers: options.clients, ..WorkloadOptions::default() };
-    let follower = Follower::start(host, group.client()?, 0);
+    let follower = EventWatcher::start(host, group.client()?, 0);
     let workload = Workload::start(host, &group, load)?;
     let history = workload.history();
     written_since(host, &history, 0).await?;
     if options.pretend_unsynced {
         for index in 0..group.len() {
             let board = group.board(index);
-            let pulled = board.map_or(Ok(()), |board| board.pull(Lever::ForgetSyncs, 1));
-            pulled.map_err(ChaosError::system("have syncs forgotten"))?;
+            let pulled = board.map_or(Ok(()), |board| board.pull(FaultSwitch::ForgetSyncs, 1));
+            pulled.map_err(ChaosError::system("make the shim ignore syncs"))?;
         }
     }
     let stage = stage(host, group, program, options.seed);
     let mut run =
         Run { host, stage, options, faults: Vec::new(), report: PowerLossReport::default() };
-    let done = run.cut_again_and_again(&history).await;
+    let done = run.run_rounds(&history).await;
     let history = workload.stop().await;
     run.finish(done, &history, follower).await?;
     run.save((started, started_unix_ms)).await?;
     Ok(Ok(run.report))
 }
 
-fn stage(host: &Host, group: Group, program: PathBuf, seed: u64) -> Stage {
-    Stage {
+fn stage(host: &Host, group: Group, program: PathBuf, seed: u64) -> TestCluster {
+    TestCluster {
         host: host.clone(),
         group,
         chance: SharedRng::seeded(seed),
@@ -128,25 +128,25 @@ fn stage(host: &Host, group: Group, program: PathBuf, seed: u64) -> Stage {
 
 struct Run<'a> {
     host: &'a Host,
-    stage: Stage,
+    stage: TestCluster,
     options: PowerLossOptions,
     faults: Vec<FaultRecord>,
     report: PowerLossReport,
 }
 
 impl Run<'_> {
-    /// Ends early where a replica refuses to start, or the group does not come back.
-    async fn cut_again_and_again(&mut self, history: &History) -> Result<(), ChaosError> {
+    /// Runs all power loss rounds, stopping early if a replica or the group does not recover.
+    async fn run_rounds(&mut self, history: &History) -> Result<(), ChaosError> {
         let start = self.host.clock.now();
         for round in 1..=self.options.rounds {
-            self.set_pace(round)?;
+            self.set_sync_delay(round)?;
             let pause_ms = LOAD_MS.0 + self.stage.chance.below(LOAD_MS.1 - LOAD_MS.0);
             let pause_ms = u64::try_from(pause_ms).unwrap_or(0);
             self.host.clock.sleep(Duration::from_millis(pause_ms)).await;
             let before = history.counts().writes;
             let since = self.host.clock.now();
             let mut cut = self.cut();
-            if let Begun::Skipped(why) = cut.inject(&mut self.stage).await? {
+            if let InjectOutcome::Skipped(why) = cut.inject(&mut self.stage).await? {
                 return Err(ChaosError::Tool { program: "the shim".to_owned(), problem: why });
             }
             let victims = cut.victims().to_vec();
@@ -156,9 +156,10 @@ impl Run<'_> {
             for victim in victims {
                 if let Err(error) = self.stage.group.wait_ready(victim, LIMIT).await {
                     self.report.violations.push(format!("after a power loss: {error}"));
-                    // It may be another one whose refusal to start leaves this one without a majority.
+                    // The real cause may be another replica that failed to start and left this one
+                    // without a quorum.
                     for other in self.stage.indices().filter(|&other| other != victim) {
-                        let ended = self.stage.group.notice_end(other);
+                        let ended = self.stage.group.check_exited(other);
                         self.report.violations.extend(ended.map(|error| error.to_string()));
                     }
                     return Ok(());
@@ -166,28 +167,28 @@ impl Run<'_> {
             }
             written_since(self.host, history, before).await?;
             let violations = history.violations().len();
-            let told = format!("{} writes, {violations} violations", history.counts().writes);
-            progress::say(round, self.options.rounds, &told);
+            let message = format!("{} writes, {violations} violations", history.counts().writes);
+            progress::print_progress(round, self.options.rounds, &message);
         }
         Ok(())
     }
 
-    /// In every other round syncs take longer, so that more is written and not synced when the power fails.
-    fn set_pace(&self, round: usize) -> Result<(), ChaosError> {
+    /// Slows syncs in every other round, so that more data is unsynced when the power fails.
+    fn set_sync_delay(&self, round: usize) -> Result<(), ChaosError> {
         let delay_us = if round.is_multiple_of(2) { SLOW_SYNC_US } else { 0 };
         let mut all = self.stage.indices();
-        all.try_for_each(|index| self.stage.pull(index, &[(Lever::SyncDelayUs, delay_us)]))
+        all.try_for_each(|index| self.stage.pull(index, &[(FaultSwitch::SyncDelayUs, delay_us)]))
     }
 
     fn cut(&self) -> PowerLoss {
         let name = match self.options.victims {
-            Powerless::One => "power-loss-one",
-            Powerless::Two => "power-loss-two",
-            Powerless::All => "power-loss-all",
+            PowerLossTarget::One => "power-loss-one",
+            PowerLossTarget::Two => "power-loss-two",
+            PowerLossTarget::All => "power-loss-all",
         };
         let cut = PowerLoss::new(name, self.options.victims);
-        // A disk that lies and keeps nothing at all: the plainest loss that there is to find.
-        if self.options.pretend_unsynced { cut.surviving(Survivors::None) } else { cut }
+        // Discarding all unsynced writes produces the data loss that is easiest to detect.
+        if self.options.pretend_unsynced { cut.surviving(UnsyncedWrites::None) } else { cut }
     }
 
     fn note(&mut self, cut: &PowerLoss, (from_ms, until_ms): (u64, u64)) {
@@ -219,11 +220,11 @@ impl Run<'_> {
         &mut self,
         done: Result<(), ChaosError>,
         history: &History,
-        follower: Follower,
+        follower: EventWatcher,
     ) -> Result<(), ChaosError> {
         let refused = !self.report.violations.is_empty();
         if !refused {
-            // A group that does not come back when all disks are honest is a finding, too.
+            // A group that fails to recover is a violation, not a harness error.
             let back = match done {
                 Ok(()) => self.stage.group.wait_all_ready(LIMIT).await,
                 Err(error @ (ChaosError::Late { .. } | ChaosError::Ended { .. })) => Err(error),
@@ -232,11 +233,13 @@ impl Run<'_> {
             match back {
                 Ok(()) => match conclude(self.host, &self.stage.group, history, follower).await {
                     Ok(checked) => {
-                        // What readers saw must not crowd out what is lost.
+                        // Invariant results go first, so that stale read messages do not push out
+                        // reports of lost writes.
                         self.report.violations.extend(invariants::unmet(&checked.invariants));
                         self.report.checked = Some(checked);
                     }
-                    // What is lost cannot be asked after.
+                    // The final check can fail because data was lost, so its error is reported as a
+                    // violation.
                     Err(error) if !history.violations().is_empty() => {
                         self.report.violations.push(error.to_string());
                     }
@@ -246,11 +249,12 @@ impl Run<'_> {
             }
         }
         self.report.violations.append(&mut self.stage.violations);
-        let told = history.violations().into_iter();
-        let new: Vec<_> = told.filter(|told| !self.report.violations.contains(told)).collect();
+        let message = history.violations().into_iter();
+        let new: Vec<_> =
+            message.filter(|message| !self.report.violations.contains(message)).collect();
         self.report.violations.extend(new);
         if self.report.violations.is_empty() && self.report.with_unsynced == 0 {
-            let what = "no cut met anything that was not synced: the run shows nothing";
+            let what = "no power loss hit unsynced data, so the run proves nothing";
             self.report.violations.push(what.to_owned());
         }
         self.report.victims = self.options.victims;
@@ -263,7 +267,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// What was checked at the end, and whether every replica came back by itself, which is one claim more.
+    /// Returns the final invariant results, plus `power-loss-survived`, which requires every
+    /// replica to recover unaided.
     fn judged(&self) -> Vec<InvariantRecord> {
         let PowerLossReport { checked, violations, damage, with_unsynced, .. } = &self.report;
         let Damage { unsynced, lost, torn, .. } = damage;
@@ -272,12 +277,12 @@ impl Run<'_> {
             (None, true) => Verdict::Unknown,
             (_, false) => Verdict::Violated,
         };
-        let figures = format!("{unsynced} unsynced writes, {lost} of them lost and {torn} torn");
+        let summary = format!("{unsynced} unsynced writes, {lost} of them lost and {torn} torn");
         let survived = InvariantRecord {
             invariant: "power-loss-survived".to_owned(),
             verdict,
             checked: u64::try_from(*with_unsynced).unwrap_or(u64::MAX),
-            evidence: if verdict == Verdict::Violated { violations.join("; ") } else { figures },
+            evidence: if verdict == Verdict::Violated { violations.join("; ") } else { summary },
         };
         let further = checked.iter().flat_map(|checked| checked.invariants.clone());
         std::iter::once(survived).chain(further).collect()
@@ -307,12 +312,12 @@ impl Run<'_> {
     }
 }
 
-/// Waits until more than `before` writes are acknowledged.
+/// Waits until more than `before` writes have been acknowledged.
 async fn written_since(host: &Host, history: &History, before: u64) -> Result<(), ChaosError> {
     until(host, "an acknowledged write", LIMIT, || {
         let writes = history.counts().writes;
-        let standing = || format!("{:?}, {:?}", history.counts(), history.failures());
-        std::future::ready(if writes > before { Ok(()) } else { Err(standing()) })
+        let status = || format!("{:?}, {:?}", history.counts(), history.failures());
+        std::future::ready(if writes > before { Ok(()) } else { Err(status()) })
     })
     .await
 }
@@ -324,17 +329,17 @@ impl Report for PowerLossReport {
         let Counts { writes, failed_writes, reads, failed_reads, .. } = self.counts;
         let victims = format!("{:?}", self.victims).to_lowercase();
         let mut rows = vec![
-            row("power lost", format!("{} times ({victims}), seed {}", self.cuts, self.seed)),
-            row("replicas with something unsynced", self.with_unsynced.to_string()),
+            row("power losses", format!("{} times ({victims}), seed {}", self.cuts, self.seed)),
+            row("replicas with unsynced data", self.with_unsynced.to_string()),
             row("unsynced writes", format!("{unsynced}: {lost} lost, {torn} torn")),
-            row("unsynced names", format!("{unsynced_names}: {lost_names} lost")),
+            row("unsynced directory entries", format!("{unsynced_names}: {lost_names} lost")),
             row("writes", format!("{writes} acknowledged, {failed_writes} failed")),
             row("reads", format!("{reads} answered, {failed_reads} failed")),
         ];
         if let Some(Checked { nodes, orders, applied_index, state_hash, invariants }) =
             &self.checked
         {
-            rows.push(row("checked", format!("{nodes} nodes, {orders} orders")));
+            rows.push(row("checked", format!("{nodes} nodes, {orders} commands")));
             rows.push(row("state hash", format!("{state_hash} at {applied_index}")));
             rows.extend(invariants.iter().map(InvariantRecord::row));
         }

@@ -1,10 +1,11 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
-/// Tells a person how a run goes, on stderr (`of` is 0 where the end is not known); in a log one line in ten is enough.
-pub(super) fn say(done: usize, of: usize, what: &str) {
+/// Prints progress to stderr. `of` is 0 if the total is unknown. When stderr is not a terminal,
+/// prints only every tenth step and the last.
+pub(super) fn print_progress(done: usize, of: usize, what: &str) {
     let terminal = io::stderr().is_terminal();
     if terminal || done.is_multiple_of(10) || done == of {
-        // Progress that nobody reads is no failure.
+        // A failure to print progress must not fail the run.
         let _ = match of {
             0 => writeln!(io::stderr(), "{done}: {what}"),
             of => writeln!(io::stderr(), "{done} of {of}: {what}"),
@@ -12,8 +13,8 @@ pub(super) fn say(done: usize, of: usize, what: &str) {
     }
 }
 
-/// Says that a part of a run is left out: that is no failure, and no pass either.
+/// Prints that part of a run was skipped, which counts as neither a pass nor a failure.
 pub(super) fn skipped(what: &str, why: &str) {
-    // Where stderr is closed nobody reads it.
+    // A failed write to stderr cannot be reported anywhere.
     let _ = writeln!(io::stderr(), "SKIPPED: {what}: {why}");
 }

@@ -11,7 +11,7 @@ use crate::{
     report::Report,
 };
 
-/// What a history shows by itself.
+/// The invariants that need only a client history.
 const INVARIANTS: [&dyn Invariant; 5] = [
     &invariants::AcknowledgedKept,
     &invariants::AppliedOnce,
@@ -20,22 +20,22 @@ const INVARIANTS: [&dyn Invariant; 5] = [
     &invariants::SessionsForward,
 ];
 
-/// What came of it.
+/// The results of `navarch-chaos recheck`.
 #[derive(Clone, Debug, Serialize)]
 pub struct RecheckReport {
-    /// Events of the history.
+    /// The number of events in the history.
     pub events: usize,
-    /// What was checked, and what it came to.
+    /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Judges a history that an earlier run wrote into `file`.
+/// Checks the history that an earlier run wrote to `file`.
 ///
 /// # Errors
 ///
-/// If the file cannot be read.
+/// Fails if the file cannot be read.
 pub fn recheck(file: &Path) -> Result<RecheckReport, ChaosError> {
     let evidence = Evidence { history: history::read(file)?, ..Evidence::default() };
     let invariants = invariants::judge(&INVARIANTS, &evidence);
@@ -59,12 +59,11 @@ mod tests {
     use super::*;
     use crate::history::{Operation, Recorder, Value};
 
-    /// Without it a history that somebody was sent could not be judged, or whatever it tells would pass.
     #[test]
-    fn a_stale_read_in_a_file_is_found() {
+    fn recheck_detects_stale_read_in_history_file() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("history.jsonl");
-        for (seen, complaint) in [(2, false), (1, true)] {
+        for (seen, expect_violation) in [(2, false), (1, true)] {
             let recorder = Recorder::default();
             for value in [1, 2] {
                 let write = Operation::Write { key: "k".to_owned(), value };
@@ -75,8 +74,8 @@ mod tests {
             history::write(&file, &recorder.events()).unwrap();
             let violations = recheck(&file).unwrap().violations;
             let stale = violations.iter().any(|one| one.starts_with("registers-linearizable: k:"));
-            assert_eq!(stale, complaint, "{violations:?}");
-            // A history without sets says nothing of them, and that is no pass.
+            assert_eq!(stale, expect_violation, "{violations:?}");
+            // The history has no set operations, so the set invariants are reported as unknown.
             assert!(violations.contains(&"no-phantom: unknown: nothing to check".to_owned()));
         }
     }

@@ -13,36 +13,36 @@ use crate::{
     report::{Report, millis_of},
 };
 
-/// Between two looks at the terms.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Interval between polls of the replicas' Raft terms.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// `navarch-chaos rest`
+/// Options for `navarch-chaos rest`.
 #[derive(Args, Clone, Debug)]
 pub struct RestOptions {
-    /// How long
+    /// How long to observe the idle group
     #[arg(long, default_value = "1h", value_parser = parse_duration)]
     pub duration: Duration,
-    /// Leave a record for the report in this folder
+    /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
 }
 
-/// What came of a rest.
+/// The results of `navarch-chaos rest`.
 #[derive(Clone, Debug, Serialize)]
 pub struct RestReport {
-    /// How long nothing was done to the group.
+    /// How long the group was idle, in seconds.
     pub duration_s: f64,
-    /// By how much the term rose.
+    /// The increase in the Raft term.
     pub elections: u64,
-    /// Looks at a replica that it did not answer in time.
+    /// The number of status polls that failed or timed out.
     pub unanswered: u64,
-    /// What each replica used.
+    /// The resource usage of each replica.
     pub replicas: Vec<IdleReplica>,
-    /// What must not be: an election.
+    /// One message for each election.
     pub violations: Vec<String>,
 }
 
-/// What a replica uses at rest, with one call for its status a second.
+/// The resource usage of an idle replica that serves one status call per second.
 #[derive(Clone, Debug, Serialize)]
 pub struct IdleReplica {
     name: String,
@@ -50,11 +50,11 @@ pub struct IdleReplica {
     percent_of_a_core: f64,
 }
 
-/// Leaves a group alone and counts its elections.
+/// Observes an idle group and counts its elections.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out, or a replica ends.
+/// Fails if the run cannot be completed or a replica exits.
 pub async fn rest(
     host: &Host,
     group: GroupOptions,
@@ -70,7 +70,7 @@ pub async fn rest(
     let used = used.collect::<Result<Vec<_>, _>>()?;
     let started = host.clock.now();
     while host.clock.now().since(started) < duration {
-        host.clock.sleep(LOOK_EVERY).await;
+        host.clock.sleep(POLL_INTERVAL).await;
         group.check_running()?;
         let now = highest_term(&group, &mut unanswered).await;
         if now > term {
@@ -110,7 +110,7 @@ pub async fn rest(
 impl RestReport {
     fn invariant(&self) -> InvariantRecord {
         let Self { elections, duration_s, unanswered, violations, .. } = self;
-        // The term is looked at once a second.
+        // The term is polled once per second, so the duration in seconds is the number of checks.
         let checked = millis_of(Duration::from_secs_f64(*duration_s)) / 1_000;
         let verdict = match (violations.is_empty(), checked) {
             (false, _) => Verdict::Violated,
@@ -122,18 +122,18 @@ impl RestReport {
             verdict,
             checked,
             evidence: format!(
-                "{elections} elections in {duration_s:.0} s; {unanswered} looks were not answered in time"
+                "{elections} elections in {duration_s:.0} s; {unanswered} status polls failed"
             ),
         }
     }
 }
 
-/// The highest term that a replica knows; it is the last one known while none answers.
+/// Returns the highest term that any replica reports, or 0 if none responds.
 async fn highest_term(group: &Group, unanswered: &mut u64) -> u64 {
     let mut highest = 0;
     for index in 0..group.len() {
-        match group.standing(index).await {
-            Ok(standing) => highest = highest.max(standing.term),
+        match group.view(index).await {
+            Ok(view) => highest = highest.max(view.term),
             Err(_) => *unanswered += 1,
         }
     }
@@ -143,9 +143,9 @@ async fn highest_term(group: &Group, unanswered: &mut u64) -> u64 {
 impl Report for RestReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let mut rows = vec![
-            vec!["at rest".to_owned(), format!("{:.0} s", self.duration_s)],
+            vec!["idle for".to_owned(), format!("{:.0} s", self.duration_s)],
             vec!["elections".to_owned(), self.elections.to_string()],
-            vec!["unanswered looks".to_owned(), self.unanswered.to_string()],
+            vec!["failed status polls".to_owned(), self.unanswered.to_string()],
         ];
         for IdleReplica { name, resident_bytes, percent_of_a_core } in &self.replicas {
             let megabytes = resident_bytes / 1_000_000;

@@ -1,4 +1,4 @@
-//! The same work on fleets of several sizes: what grows faster than the fleet shows in one table.
+//! Runs the same workload at several fleet sizes, to reveal costs that grow faster than the fleet.
 
 use std::time::Duration;
 
@@ -20,24 +20,24 @@ use crate::{
     report::{Report, Spread},
 };
 
-const HEARTBEATS_A_SECOND: usize = 10_000;
+const HEARTBEATS_PER_SECOND: usize = 10_000;
 const WRITERS: usize = 64;
 const WRITE_FOR: Duration = Duration::from_secs(5);
 const PAGE_SIZE: u32 = 1_000;
-const NODES_A_POOL: usize = 1_000;
+const NODES_PER_POOL: usize = 1_000;
 
-/// `navarch-chaos scale`
+/// Options for `navarch-chaos scale`.
 #[derive(Args, Clone, Debug)]
 pub struct ScaleOptions {
-    /// Sizes of the fleet, in nodes of 8 GPUs
+    /// Fleet sizes to measure, in nodes with 8 GPUs each
     #[arg(long, value_delimiter = ',', default_value = "1000,10000,130000,400000,1000000", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(100..=1_000_000))]
     pub nodes: Vec<usize>,
-    /// How long heartbeats are sent at least; each node sends one in any case
+    /// Minimum duration of the heartbeat phase; every node sends at least one heartbeat
     #[arg(long, default_value = "20s", value_parser = parse_duration)]
     pub duration: Duration,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos scale`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct ScaleReport {
     sizes: Vec<Costs>,
@@ -50,16 +50,16 @@ struct Costs {
     writes_per_s: f64,
     heartbeat_p99_ms: f64,
     heartbeats_failed: u64,
-    /// The median page of a list of all nodes.
+    /// The median latency of one page when listing all nodes.
     page_ms: f64,
     listed: usize,
-    /// Processor time of one pass of all controllers.
+    /// The CPU time for one pass of all controllers.
     controllers_ms: f64,
-    /// Of the largest replica.
+    /// The resident memory of the largest replica.
     resident_bytes: u64,
 }
 
-/// What `navarch bench controllers` prints; the first line is the sum.
+/// The output of `navarch bench controllers`. The first entry is the total.
 #[derive(Deserialize)]
 struct Controllers {
     passes: Vec<Pass>,
@@ -70,11 +70,12 @@ struct Pass {
     cpu_ms: f64,
 }
 
-/// Measures writes, heartbeats, lists, controllers and memory with a new group for each size.
+/// Measures writes, heartbeats, list calls, controllers and memory, using a new group for each
+/// fleet size.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn scale(
     host: &Host,
     group: GroupOptions,
@@ -84,8 +85,8 @@ pub async fn scale(
     for &nodes in &options.nodes {
         let server = [
             "max_registered_nodes: 2000000".to_owned(),
-            format!("max_heartbeats_per_second: {HEARTBEATS_A_SECOND}"),
-            // Nodes are silent while the others register, and must not be lost for that.
+            format!("max_heartbeats_per_second: {HEARTBEATS_PER_SECOND}"),
+            // Nodes send no heartbeats while the others register, and must not be declared lost.
             "heartbeat_timeout: 1h".to_owned(),
         ];
         let directory = group.directory.as_ref().map(|all| all.join(format!("nodes-{nodes}")));
@@ -99,7 +100,11 @@ pub async fn scale(
             ));
         }
         report.sizes.push(costs);
-        progress::say(report.sizes.len(), options.nodes.len(), &format!("{nodes} nodes"));
+        progress::print_progress(
+            report.sizes.len(),
+            options.nodes.len(),
+            &format!("{nodes} nodes"),
+        );
     }
     Ok(report)
 }
@@ -114,7 +119,7 @@ async fn measure(
     let program = group.program.clone();
     let group = Group::start(host, group).await?;
     let addresses = group.addresses();
-    let interval_ms = nodes * 1_000 / HEARTBEATS_A_SECOND;
+    let interval_ms = nodes * 1_000 / HEARTBEATS_PER_SECOND;
     let duration_ms = duration.as_millis().max(interval_ms as u128);
     let line =
         format!("heartbeats --nodes {nodes} --interval {interval_ms}ms --duration {duration_ms}ms");
@@ -129,8 +134,10 @@ async fn measure(
     let writes = updates.stop().await?.len();
     let writes_per_s = writes as f64 / host.clock.now().since(started).as_secs_f64();
     drop(group);
-    let line =
-        format!("controllers --nodes {nodes} --pools {} --passes 5", nodes.div_ceil(NODES_A_POOL));
+    let line = format!(
+        "controllers --nodes {nodes} --pools {} --passes 5",
+        nodes.div_ceil(NODES_PER_POOL)
+    );
     let controllers: Controllers = bench(&program, &addresses, &words(line)).await?;
     Ok(Costs {
         nodes,
@@ -144,7 +151,7 @@ async fn measure(
     })
 }
 
-/// How many nodes a list has, and how long its pages took.
+/// Lists all nodes, and returns their number and the latency per page.
 async fn list(host: &Host, group: &Group) -> Result<(usize, Spread), ChaosError> {
     let client = group.client()?;
     let (mut page_token, mut listed, mut times) = (String::new(), 0, Vec::new());
@@ -171,7 +178,7 @@ impl Report for ScaleReport {
             "page ms",
             "controllers ms",
             "MB",
-            "bytes a node",
+            "bytes per node",
         ];
         let row = |costs: &Costs| {
             vec![

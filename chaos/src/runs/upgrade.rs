@@ -8,31 +8,31 @@ use crate::{
     proc::{GroupOptions, named_program},
     record::{Injection, LoadPoint},
     runs::Build,
-    scenario::{Load, Means, Performance, Scenario, SuiteReport, perform},
+    scenario::{Load, Scenario, ScenarioRun, SuiteContext, SuiteReport, perform},
 };
 
-/// What happens to a group with machines; it is one of the scenario files as well.
+/// The upgrade scenario for a group with instances, embedded from the scenario files.
 const SCENARIO: &str = include_str!("../../scenarios/upgrade.yaml");
-/// The load of the group without machines, whose clients write as fast as they are answered.
+/// The client load for the group without instances.
 const LOAD: Load = Load { clients: 8, registers: 1 };
 
-/// `navarch-chaos upgrade`
+/// Options for `navarch-chaos upgrade`.
 #[derive(Clone, Debug, Args)]
 pub struct UpgradeOptions {
-    /// The program of the release that the group begins with
+    /// The binary of the release to upgrade from
     #[arg(long, value_name = "FILE", value_parser = named_program)]
     pub from: PathBuf,
-    /// Leave a record for the report in this folder
+    /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
 }
 
-/// Upgrades two groups, replica after replica: one that buys and returns machines, and one whose clients write. No call
-/// may fail.
+/// Performs rolling upgrades of two groups: one that launches and terminates instances, and one
+/// under client writes. No call may fail.
 ///
 /// # Errors
 ///
-/// If the run cannot be made.
+/// Fails if the run cannot be completed.
 pub async fn upgrade(
     host: &Host,
     group: GroupOptions,
@@ -43,15 +43,15 @@ pub async fn upgrade(
         .map_err(|problem| ChaosError::Scenario { file: "upgrade.yaml".to_owned(), problem })?;
     let build = Build::of(&group.program).await;
     let newer = group.program.clone();
-    let means = Means {
+    let means = SuiteContext {
         group: GroupOptions { program: options.from.clone(), ..group },
         other_program: Some(newer),
-        shim: Err("this run has no faults of disks and clocks".to_owned()),
+        shim: Err("this run does not inject disk or clock faults".to_owned()),
     };
     let mut report = SuiteReport::default();
     for scenario in [clients(&machines), machines] {
         let performance = perform(host, &means, &scenario, scenario.seed).await?;
-        report.violations.extend(complaints(&performance));
+        report.violations.extend(problems(&performance));
         if let Some(directory) = &options.record {
             let command = format!("navarch-chaos upgrade --from {}", options.from.display());
             performance.record(command, &build).save(directory)?;
@@ -61,7 +61,8 @@ pub async fn upgrade(
     Ok(report)
 }
 
-/// The same upgrades under clients that write. Its pools are registers, which must not be resumed after a pause.
+/// Derives the scenario with client writes. It omits `raise-level`, which would resume the paused
+/// pools that serve as registers.
 fn clients(machines: &Scenario) -> Scenario {
     let mut scenario = machines.clone();
     scenario.name = "upgrade-under-writes".to_owned();
@@ -70,15 +71,15 @@ fn clients(machines: &Scenario) -> Scenario {
     scenario
 }
 
-fn complaints(performance: &Performance) -> Vec<String> {
-    let mut complaints = performance.violations.clone();
+fn problems(performance: &ScenarioRun) -> Vec<String> {
+    let mut problems = performance.violations.clone();
     let sum = |count: fn(&LoadPoint) -> u64| performance.load.iter().map(count).sum::<u64>();
     let (failed, acknowledged) = (sum(|point| point.failed), sum(|point| point.acknowledged));
     if failed > 0 || acknowledged == 0 {
-        complaints.push(format!("{failed} calls failed, {acknowledged} were acknowledged"));
+        problems.push(format!("{failed} calls failed, {acknowledged} were acknowledged"));
     }
     let untried = performance.faults.iter().filter(|fault| fault.injection != Injection::Injected);
-    let untried = untried.map(|fault| format!("{} did not take place: {}", fault.fault, fault.why));
-    complaints.extend(untried);
-    complaints.into_iter().map(|what| format!("{}: {what}", performance.name)).collect()
+    let untried = untried.map(|fault| format!("{} was not injected: {}", fault.fault, fault.why));
+    problems.extend(untried);
+    problems.into_iter().map(|what| format!("{}: {what}", performance.name)).collect()
 }

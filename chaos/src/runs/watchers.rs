@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::{
     bench::{Bench, bench},
-    crowd::Crowd,
     progress,
+    watcher_load::WatcherLoad,
 };
 use crate::{
     error::ChaosError,
@@ -19,75 +19,76 @@ use crate::{
     report::{Report, millis},
 };
 
-/// Limit of one call.
+/// Timeout for each API call.
 const CALL_LIMIT: Duration = Duration::from_secs(25);
-/// How long a watcher that resumes may take, and how much slower writes may become, percent.
+/// Target for the time that a resumed watch takes to catch up.
 const LONGEST_CATCH_UP: Duration = Duration::from_secs(2);
-const MOST_SLOWER_PERCENT: f64 = 20.0;
-/// Clients that fill the journal.
+const MAX_SLOWDOWN_PERCENT: f64 = 20.0;
+/// Number of clients that fill the event log.
 const FILLERS: &str = "256";
 
-/// What watchers follow.
+/// The events that each watcher subscribes to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Watching {
-    /// Each a node of its own.
+    /// Each watcher follows a different node.
     OneNode,
-    /// All of the journal.
+    /// Each watcher follows the entire event log.
     Everything,
 }
 
-/// `navarch-chaos watchers`
+/// Options for `navarch-chaos watchers`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct WatchersOptions {
-    /// Watchers at once
+    /// Number of concurrent watchers
     #[arg(long, default_value_t = 1_000)]
     pub watchers: usize,
-    /// What they follow
+    /// Events that each watcher subscribes to
     #[arg(long, value_enum, default_value = "everything")]
     pub watching: Watching,
-    /// How many events back one watcher resumes
+    /// How many events behind the resuming watcher starts
     #[arg(long, default_value_t = 100_000)]
     pub events: u64,
-    /// Clients that write
+    /// Number of writing clients
     #[arg(long, default_value_t = 16)]
     pub clients: usize,
-    /// How long each side of a round writes
+    /// How long to write in each round, once without watchers and once with them
     #[arg(long, default_value = "5s", value_parser = parse_duration)]
     pub duration: Duration,
-    /// Rounds, of which the median counts
+    /// Number of rounds; the median is reported
     #[arg(long, default_value_t = 5)]
     pub rounds: usize,
-    /// Fail where the figures are below what Navarch claims
+    /// Fail if the results miss Navarch's documented performance targets
     #[arg(long)]
     pub judge: bool,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos watchers`.
 #[derive(Clone, Debug, Serialize)]
 pub struct WatchersReport {
-    /// Events that one watcher was behind.
+    /// The number of events that the resuming watcher had to catch up on.
     pub events: u64,
-    /// How long it took to catch up, seconds.
+    /// The catch-up time, in seconds.
     pub catch_up_s: f64,
-    /// Watchers at once.
+    /// The number of concurrent watchers.
     pub watchers: usize,
-    /// Writes a second without them, the median.
+    /// The median writes per second without watchers.
     pub alone_per_s: f64,
-    /// Writes a second with them, the median.
+    /// The median writes per second with watchers.
     pub watched_per_s: f64,
-    /// How much slower with them than without them just before, the median, percent.
+    /// The median slowdown of writes caused by the watchers, in percent.
     pub slower_percent: f64,
-    /// What the watchers were sent in all, bytes.
+    /// The total bytes sent to the watchers.
     pub told_bytes: u64,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Has one watcher resume far back in the journal, and many follow it while others write.
+/// Measures the catch-up time of a watch that resumes far behind, and the effect of many watchers
+/// on write throughput.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn watchers(
     host: &Host,
     group: GroupOptions,
@@ -105,13 +106,13 @@ pub async fn watchers(
             Watching::Everything => String::new(),
             Watching::OneNode => format!("node/watched-{number}"),
         };
-        let crowd = Crowd::gather(host, &group, options.watchers, subject).await?;
+        let watcher_load = WatcherLoad::gather(host, &group, options.watchers, subject).await?;
         let with = writes(&program, &group, options).await?;
-        told_bytes += crowd.leave().await?;
+        told_bytes += watcher_load.leave().await?;
         failed += before.failed + with.failed;
         alone.push(before.rate_per_s);
         watched.push(with.rate_per_s);
-        progress::say(round, options.rounds, "rounds");
+        progress::print_progress(round, options.rounds, "rounds");
     }
     let slower: Vec<_> = alone
         .iter()
@@ -128,51 +129,52 @@ pub async fn watchers(
         told_bytes,
         violations: Vec::new(),
     };
-    report.violations = report.complaints(options, failed);
+    report.violations = report.problems(options, failed);
     Ok(report)
 }
 
-/// Writes until the journal has had so many events.
+/// Writes until the event log's last index reaches `events`.
 async fn fill(
     program: &Path,
     group: &Group,
     client: &Client,
     events: u64,
 ) -> Result<(), ChaosError> {
-    while ends(client).await?.1 < events {
+    while log_bounds(client).await?.1 < events {
         let arguments = ["writes", "--clients", FILLERS, "--duration", "5s"];
         bench::<Bench>(program, &group.addresses(), &arguments.map(str::to_owned)).await?;
     }
     Ok(())
 }
 
-/// The indices of the oldest event that is kept and of the newest.
-async fn ends(client: &Client) -> Result<(u64, u64), ChaosError> {
+/// Returns the indices of the oldest retained event and the newest event.
+async fn log_bounds(client: &Client) -> Result<(u64, u64), ChaosError> {
     let request = api::ListEventsRequest { since: u64::MAX, ..Default::default() };
     let answer = client.call::<ListEvents>(request, &CallOptions::within(CALL_LIMIT)).await;
-    let answer = answer.map_err(ChaosError::call("look for the ends of the journal"))?.message;
+    let answer = answer.map_err(ChaosError::call("get the bounds of the event log"))?.message;
     Ok((answer.first_index, answer.last_index))
 }
 
-/// How many events a watcher that resumes so many back is sent, and how long that takes.
+/// Starts a watch up to `events` events behind, and returns the number received and the catch-up
+/// time.
 async fn catch_up(
     host: &Host,
     client: &Client,
     events: u64,
 ) -> Result<(u64, Duration), ChaosError> {
-    let (first, last) = ends(client).await?;
-    // The journal's bytes are bounded too, so that it may not go back as far.
+    let (first, last) = log_bounds(client).await?;
+    // The event log is also limited in bytes, so it may retain fewer events than requested.
     let since = last.saturating_sub(events).max(first.saturating_sub(1));
     let begun = host.clock.now();
     let request = api::WatchEventsRequest { since: Some(since), ..Default::default() };
     let stream = client.watch_events(request).await;
-    let mut stream = stream.map_err(ChaosError::call("watch the journal"))?;
-    let mut told = 0;
+    let mut stream = stream.map_err(ChaosError::call("watch the event log"))?;
+    let mut received = 0;
     while let Some(event) = stream.next().await {
         let event = event.map_err(|status| watcher(&status.to_string()))?;
-        told += 1;
+        received += 1;
         if event.index >= last {
-            return Ok((told, host.clock.now().since(begun)));
+            return Ok((received, host.clock.now().since(begun)));
         }
     }
     Err(watcher("the stream ended early"))
@@ -192,33 +194,33 @@ async fn writes(
     bench(program, &group.addresses(), &arguments.map(str::to_owned)).await
 }
 
-fn median(mut figures: Vec<f64>) -> f64 {
-    figures.sort_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or(0.0)
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or(0.0)
 }
 
 impl WatchersReport {
-    fn complaints(&self, options: WatchersOptions, failed: u64) -> Vec<String> {
-        let mut complaints = Vec::new();
+    fn problems(&self, options: WatchersOptions, failed: u64) -> Vec<String> {
+        let mut problems = Vec::new();
         if failed > 0 {
-            complaints.push(format!("{failed} writes failed"));
+            problems.push(format!("{failed} writes failed"));
         }
         if options.watching == Watching::Everything && self.told_bytes == 0 {
-            complaints.push("the watchers were told nothing".to_owned());
+            problems.push("the watchers received no events".to_owned());
         }
         if options.judge && self.catch_up_s > LONGEST_CATCH_UP.as_secs_f64() {
-            complaints.push(format!(
-                "{} events took {:.1} s, {LONGEST_CATCH_UP:?} is claimed",
+            problems.push(format!(
+                "catching up on {} events took {:.1} s; the target is {LONGEST_CATCH_UP:?}",
                 self.events, self.catch_up_s
             ));
         }
-        if options.judge && self.slower_percent > MOST_SLOWER_PERCENT {
-            complaints.push(format!(
-                "writes are {} % slower, {MOST_SLOWER_PERCENT} % is claimed",
+        if options.judge && self.slower_percent > MAX_SLOWDOWN_PERCENT {
+            problems.push(format!(
+                "writes are {} % slower; the target is at most {MAX_SLOWDOWN_PERCENT} %",
                 self.slower_percent
             ));
         }
-        complaints
+        problems
     }
 }
 
@@ -226,16 +228,13 @@ impl Report for WatchersReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         vec![
-            row(
-                "a watcher that resumes",
-                format!("{} events in {:.2} s", self.events, self.catch_up_s),
-            ),
-            row("writes alone", format!("{:.0}/s", self.alone_per_s)),
+            row("resumed watch", format!("{} events in {:.2} s", self.events, self.catch_up_s)),
+            row("writes without watchers", format!("{:.0}/s", self.alone_per_s)),
             row(
                 &format!("writes with {} watchers", self.watchers),
                 format!("{:.0}/s, {:.1} % slower", self.watched_per_s, self.slower_percent),
             ),
-            row("sent to them", format!("{} MB", self.told_bytes / 1_000_000)),
+            row("sent to watchers", format!("{} MB", self.told_bytes / 1_000_000)),
         ]
     }
 
@@ -248,9 +247,8 @@ impl Report for WatchersReport {
 mod tests {
     use super::*;
 
-    /// Without it a release could let watchers slow writes more than it claims, and say nothing.
     #[test]
-    fn figures_over_the_claim_are_told_where_asked_for() {
+    fn missed_watcher_targets_are_violations_only_with_judge_flag() {
         let options = |watching, judge| WatchersOptions {
             watchers: 1,
             watching,
@@ -270,15 +268,15 @@ mod tests {
             told_bytes,
             violations: Vec::new(),
         };
-        for (report, failed, complaints) in [
+        for (report, failed, problems) in [
             (report(2.0, 20.0, 1), 0, 0),
             (report(2.1, 20.0, 1), 0, 1),
             (report(2.0, 20.1, 0), 1, 3),
         ] {
-            let told = report.complaints(options(Watching::Everything, true), failed);
-            assert_eq!(told.len(), complaints, "{told:?}");
+            let found = report.problems(options(Watching::Everything, true), failed);
+            assert_eq!(found.len(), problems, "{found:?}");
         }
         let report = report(9.0, 90.0, 0);
-        assert!(report.complaints(options(Watching::OneNode, false), 0).is_empty());
+        assert!(report.problems(options(Watching::OneNode, false), 0).is_empty());
     }
 }

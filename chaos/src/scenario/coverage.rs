@@ -4,30 +4,31 @@ use serde::Serialize;
 
 use crate::{
     error::ChaosError,
-    faults::catalogue,
+    faults::catalog,
     invariants,
     record::{Injection, RunRecord, Verdict},
     report::Report,
 };
 
-/// Which faults and invariants a set of runs has seen.
+/// The faults and invariants that a set of runs covered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Coverage {
-    /// Runs.
+    /// The number of runs.
     pub runs: usize,
-    /// Each fault: how often it was injected, skipped and indeterminate.
+    /// The injected, skipped and indeterminate counts of each fault.
     pub faults: BTreeMap<String, [u64; 3]>,
-    /// Each invariant: in how many runs it held, was violated, and is unknown.
+    /// The held, violated and unknown counts of each invariant.
     pub invariants: BTreeMap<String, [u64; 3]>,
-    /// Why the set does not count, if it does not.
+    /// The reasons why the set of runs does not pass, if any.
     pub violations: Vec<String>,
 }
 
-/// Reads all records of `directory`. A set in which no leader was in a minority does not count.
+/// Computes the coverage of all records in `directory`. The set fails unless some run put the
+/// leader in a minority.
 ///
 /// # Errors
 ///
-/// If a record cannot be read.
+/// Fails if a record cannot be read.
 pub fn coverage(directory: &Path) -> Result<Coverage, ChaosError> {
     Ok(Coverage::of(&RunRecord::load_all(directory)?))
 }
@@ -35,8 +36,8 @@ pub fn coverage(directory: &Path) -> Result<Coverage, ChaosError> {
 impl Coverage {
     fn of(records: &[RunRecord]) -> Self {
         let mut coverage = Self { runs: records.len(), ..Self::default() };
-        // What nobody tried is told as well.
-        for name in catalogue::names() {
+        // Faults and invariants that no run covered are listed with zero counts.
+        for name in catalog::names() {
             coverage.faults.entry(name).or_default();
         }
         for invariant in invariants::all() {
@@ -44,34 +45,35 @@ impl Coverage {
         }
         for record in records {
             for fault in &record.faults {
-                let place = match fault.injection {
+                let column = match fault.injection {
                     Injection::Injected => 0,
                     Injection::Skipped => 1,
                     Injection::Indeterminate => 2,
                 };
-                coverage.faults.entry(fault.fault.clone()).or_default()[place] += 1;
+                coverage.faults.entry(fault.fault.clone()).or_default()[column] += 1;
             }
             for (name, times) in record.seeds.iter().flat_map(|seeds| &seeds.injected) {
                 coverage.faults.entry(name.clone()).or_default()[0] += times;
             }
             for invariant in &record.invariants {
-                let place = match invariant.verdict {
+                let column = match invariant.verdict {
                     Verdict::Held => 0,
                     Verdict::Violated => 1,
                     Verdict::Unknown => 2,
                 };
-                coverage.invariants.entry(invariant.invariant.clone()).or_default()[place] += 1;
+                coverage.invariants.entry(invariant.invariant.clone()).or_default()[column] += 1;
             }
         }
-        coverage.complain();
+        coverage.add_violations();
         coverage
     }
 
-    fn complain(&mut self) {
-        let main = catalogue::LEADER_IN_MINORITY;
+    fn add_violations(&mut self) {
+        let main = catalog::LEADER_IN_MINORITY;
         if self.faults.get(main).is_none_or(|[injected, ..]| *injected == 0) {
             self.violations.push(format!(
-                "in {} runs no leader was in a minority: such a set does not count; run a scenario with {main}",
+                "none of the {} runs put the leader in a minority, which is required; run a \
+                 scenario with {main}",
                 self.runs
             ));
         }
@@ -130,10 +132,9 @@ mod tests {
         }
     }
 
-    /// Without it a set of runs that never came near the hard case would count as one that did.
     #[test]
-    fn a_set_without_a_leader_in_a_minority_does_not_count() {
-        let main = catalogue::LEADER_IN_MINORITY;
+    fn coverage_fails_without_leader_in_minority_fault() {
+        let main = catalog::LEADER_IN_MINORITY;
         let tried = Coverage::of(&[run(main, Injection::Indeterminate, Verdict::Held)]);
         assert_eq!(tried.violations.len(), 1, "{:?}", tried.violations);
         let runs = [
@@ -143,7 +144,11 @@ mod tests {
         let covered = Coverage::of(&runs);
         assert!(covered.violations.is_empty(), "{:?}", covered.violations);
         assert_eq!((covered.faults[main], covered.faults["kill-all"]), ([1, 0, 0], [0, 1, 0]));
-        assert_eq!(covered.faults["kill-leader"], [0, 0, 0], "what nobody tried is told");
+        assert_eq!(
+            covered.faults["kill-leader"],
+            [0, 0, 0],
+            "untested faults are listed with zero counts"
+        );
         assert_eq!(covered.invariants["states-equal"], [2, 0, 0]);
         let broken = Coverage::of(&[run(main, Injection::Injected, Verdict::Violated)]);
         assert_eq!(broken.violations.len(), 1);

@@ -4,9 +4,8 @@ use navarch_host::{SharedRng, TaskHandle};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Machines, Scenario,
-    demand::{Demand, Issued},
-    peace,
+    Machines, Scenario, convergence,
+    scaling_load::{Issued, ScalingLoad},
 };
 use crate::{
     error::ChaosError,
@@ -14,21 +13,21 @@ use crate::{
     host::Host,
     invariants,
     load::{
-        Counts, Follower, History, Scribe, Workload, WorkloadOptions, conclude,
+        ClientRecorder, Counts, EventWatcher, History, Workload, WorkloadOptions, conclude,
         registers::{RegisterClients, RegisterFleet, Registers, RegistersOptions},
     },
     proc::Group,
     record::InvariantRecord,
 };
 
-/// What asks things of a scenario's group.
-pub(super) enum Asking {
+/// A scenario's running workload.
+pub(super) enum ScenarioLoad {
     Clients {
         workload: Workload,
         registers: Option<Registers>,
-        follower: Follower,
+        follower: EventWatcher,
     },
-    Demand {
+    ScalingLoad {
         recorder: Recorder,
         issued: Issued,
         machines: Machines,
@@ -37,21 +36,21 @@ pub(super) enum Asking {
     },
 }
 
-/// The same, stopped.
-pub(super) enum Asked {
-    Clients { history: Arc<History>, follower: Follower },
-    Demand { recorder: Recorder, issued: Vec<(String, String)>, machines: Machines },
+/// A scenario's workload after it has stopped.
+pub(super) enum StoppedLoad {
+    Clients { history: Arc<History>, follower: EventWatcher },
+    ScalingLoad { recorder: Recorder, issued: Vec<(String, String)>, machines: Machines },
 }
 
-/// What it came to.
-pub(super) struct Judgement {
+/// The results of checking a scenario.
+pub(super) struct CheckResults {
     pub(super) invariants: Vec<InvariantRecord>,
-    /// What is wrong beside them.
+    /// Violations that no invariant record covers.
     pub(super) violations: Vec<String>,
 }
 
-impl Asking {
-    /// Starts the load of `scenario`.
+impl ScenarioLoad {
+    /// Starts the workload that `scenario` specifies.
     pub(super) async fn start(
         host: &Host,
         group: &Group,
@@ -63,7 +62,7 @@ impl Asking {
             return Self::demand(host, group, machines, chance);
         }
         let writers = scenario.load.as_ref().map_or(0, |load| load.clients);
-        let follower = Follower::start(host, group.client()?, 0);
+        let follower = EventWatcher::start(host, group.client()?, 0);
         let options = WorkloadOptions { writers, ..WorkloadOptions::default() };
         let workload = Workload::start(host, group, options)?;
         let mut registers = None;
@@ -84,67 +83,72 @@ impl Asking {
     ) -> Result<Self, ChaosError> {
         let (recorder, issued, stop) =
             (Recorder::default(), Issued::default(), CancellationToken::new());
-        let demand = Demand {
+        let demand = ScalingLoad {
             host: host.clone(),
             client: group.client()?,
-            scribe: Scribe::new(recorder.clone(), Stopwatch::start(&host.clock), 0),
+            recorder: ClientRecorder::new(recorder.clone(), Stopwatch::start(&host.clock), 0),
             chance: chance.clone(),
             machines: machines.clone(),
             issued: Arc::clone(&issued),
         };
         let task = host.spawner.spawn("demand", demand.run(stop.clone()));
-        Ok(Self::Demand { recorder, issued, machines, stop, task })
+        Ok(Self::ScalingLoad { recorder, issued, machines, stop, task })
     }
 
-    /// Lets every client finish its call.
-    pub(super) async fn stop(self) -> Asked {
+    /// Stops the workload and waits for its in-flight calls.
+    pub(super) async fn stop(self) -> StoppedLoad {
         match self {
             Self::Clients { workload, registers, follower } => {
                 if let Some(registers) = registers {
                     registers.stop().await;
                 }
-                Asked::Clients { history: workload.stop().await, follower }
+                StoppedLoad::Clients { history: workload.stop().await, follower }
             }
-            Self::Demand { recorder, issued, machines, stop, task } => {
+            Self::ScalingLoad { recorder, issued, machines, stop, task } => {
                 stop.cancel();
                 task.join().await;
                 let issued = issued.lock().unwrap_or_else(PoisonError::into_inner).clone();
-                Asked::Demand { recorder, issued, machines }
+                StoppedLoad::ScalingLoad { recorder, issued, machines }
             }
         }
     }
 }
 
-impl Asked {
-    /// What clients asked and were told.
+impl StoppedLoad {
+    /// Returns the history of client calls.
     pub(super) fn events(&self) -> Vec<Event> {
         match self {
             Self::Clients { history, .. } => history.recorder().events(),
-            Self::Demand { recorder, .. } => recorder.events(),
+            Self::ScalingLoad { recorder, .. } => recorder.events(),
         }
     }
 
-    /// How much was done; nothing where nobody counted.
+    /// Returns the call counts, which are zero for the scaling workload.
     pub(super) fn counts(&self) -> Counts {
         match self {
             Self::Clients { history, .. } => history.counts(),
-            Self::Demand { .. } => Counts::default(),
+            Self::ScalingLoad { .. } => Counts::default(),
         }
     }
 
-    /// Judges the group, whose replicas must all serve. Of machines it waits until they are at peace.
-    pub(super) async fn judge(self, host: &Host, group: &Group) -> Result<Judgement, ChaosError> {
+    /// Checks the invariants, first waiting for the fleet to converge if it has instances. All
+    /// replicas must be serving.
+    pub(super) async fn judge(
+        self,
+        host: &Host,
+        group: &Group,
+    ) -> Result<CheckResults, ChaosError> {
         match self {
             Self::Clients { history, follower } => {
                 let checked = conclude(host, group, &history, follower).await?;
                 let violations = checked.beside(&history);
-                Ok(Judgement { invariants: checked.invariants, violations })
+                Ok(CheckResults { invariants: checked.invariants, violations })
             }
-            Self::Demand { recorder, issued, machines } => {
-                let told = (recorder.events(), issued);
-                let evidence = peace::peace(host, group, &machines, told).await?;
-                let invariants = invariants::judge(&peace::INVARIANTS, &evidence);
-                Ok(Judgement { invariants, violations: Vec::new() })
+            Self::ScalingLoad { recorder, issued, machines } => {
+                let recorded = (recorder.events(), issued);
+                let evidence = convergence::peace(host, group, &machines, recorded).await?;
+                let invariants = invariants::judge(&convergence::INVARIANTS, &evidence);
+                Ok(CheckResults { invariants, violations: Vec::new() })
             }
         }
     }

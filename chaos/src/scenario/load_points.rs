@@ -6,11 +6,11 @@ use crate::{
     report::Spread,
 };
 
-/// How long a slice of time is, milliseconds.
+/// Length of a time slice, in milliseconds.
 const LENGTH_MS: u64 = 1_000;
 
-/// What clients that write saw in each second. Reads are left out: each replica has a client that reads from it alone,
-/// and fails while its replica is down.
+/// Computes write throughput and latency for each second. Reads are excluded because each reader is
+/// tied to one replica and fails while that replica is down.
 pub(super) fn load_points(history: &[Event]) -> Vec<LoadPoint> {
     let mut begun = BTreeMap::new();
     let mut slices: BTreeMap<u64, (Vec<Duration>, u64)> = BTreeMap::new();
@@ -53,9 +53,8 @@ mod tests {
     use super::*;
     use crate::history::Recorder;
 
-    /// Without it a dip would not show, because its seconds are left out, or its slow calls counted where they began.
     #[test]
-    fn seconds_without_an_answer_are_told() {
+    fn load_points_include_empty_seconds_and_use_completion_time() {
         let recorder = Recorder::default();
         let add = |element: &str| {
             let (set, element) = ("s".to_owned(), element.to_owned());
@@ -66,9 +65,9 @@ mod tests {
         slow.ok(2_300_000, None, None);
         lost.info(2_400_000, "no answer".to_owned());
         let points = load_points(&recorder.events());
-        let told: Vec<_> =
+        let counts: Vec<_> =
             points.iter().map(|point| (point.at_ms, point.acknowledged, point.failed)).collect();
-        assert_eq!(told, [(0, 1, 0), (1_000, 0, 0), (2_000, 1, 1)]);
+        assert_eq!(counts, [(0, 1, 0), (1_000, 0, 0), (2_000, 1, 1)]);
         assert_eq!((points[0].p50_ms, points[2].p99_ms), (10.0, 2_200.0));
     }
 }

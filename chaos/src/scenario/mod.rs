@@ -1,32 +1,32 @@
-//! Faults composed: which befall a group, when, under what load, and what must hold of it afterwards.
+//! Scenarios, which combine faults, their timing, a workload and the invariants to check.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `script` | [`Scenario`]: what a scenario file says, checked |
-//! | `plan` | [`Plan`], [`Act`]: which fault begins when, drawn by a seed where the file leaves that open |
-//! | `stage_set` | the group of a scenario, with network, disks, clocks and cloud that can be struck |
-//! | `performance` | [`perform`](fn@perform): one scenario from start to judgement |
-//! | `load` | clients or demand, started and stopped, and what they saw |
-//! | `demand` | what a fleet of machines is asked for meanwhile |
-//! | `peace` | the end of a scenario with machines: quiet, and the evidence |
-//! | `load_points` | throughput and latency over time, from a history |
-//! | `suite` | [`suite`](fn@suite): many scenarios, within a time |
-//! | `coverage` | [`coverage`](fn@coverage): which faults and invariants a set of runs has seen |
+//! | `script` | [`Scenario`]: parses and validates a scenario file |
+//! | `plan` | [`Plan`], [`ScheduledFault`]: the fault schedule, with random parts chosen by a seed |
+//! | `setup` | starts a scenario's group with network, disk, clock and cloud fault injection |
+//! | `scenario_run` | [`perform`](fn@perform): runs and checks one scenario |
+//! | `load` | starts and stops the workload, and collects its results |
+//! | `scaling_load` | the scaling workload for scenarios with instances |
+//! | `convergence` | waits for a fleet to converge and collects the evidence |
+//! | `load_points` | derives throughput and latency over time from a history |
+//! | `suite` | [`suite`](fn@suite): runs many scenarios within a time limit |
+//! | `coverage` | [`coverage`](fn@coverage): the faults and invariants that a set of runs covered |
 
+mod convergence;
 mod coverage;
-mod demand;
 mod load;
 mod load_points;
-mod peace;
-mod performance;
 mod plan;
+mod scaling_load;
+mod scenario_run;
 mod script;
-mod stage_set;
+mod setup;
 mod suite;
 
 pub use coverage::{Coverage, coverage};
-pub use performance::{Performance, perform};
-pub use plan::{Act, Plan};
-pub use script::{Draws, Load, Machines, Scenario, Step};
-pub use stage_set::Means;
+pub use plan::{Plan, ScheduledFault};
+pub use scenario_run::{ScenarioRun, perform};
+pub use script::{Load, Machines, RandomFaults, Scenario, Step};
+pub use setup::SuiteContext;
 pub use suite::{ScenarioOptions, SuiteReport, suite};

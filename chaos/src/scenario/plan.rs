@@ -2,33 +2,37 @@ use std::time::Duration;
 
 use navarch_host::SharedRng;
 
-use super::{Draws, Scenario};
+use super::{RandomFaults, Scenario};
 
-/// One fault of a performance.
+/// One scheduled fault of a scenario run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Act {
-    /// When it begins, from the start.
+pub struct ScheduledFault {
+    /// The injection time, relative to the start of the run.
     pub at: Duration,
-    /// When it is healed.
+    /// The time at which the fault is healed.
     pub until: Duration,
-    /// Its name in the catalogue.
+    /// The fault's name in the catalog.
     pub fault: String,
 }
 
-/// Which fault begins when.
+/// The fault schedule of a scenario run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// In the order in which they begin.
-    pub acts: Vec<Act>,
+    /// The faults, sorted by injection time.
+    pub acts: Vec<ScheduledFault>,
 }
 
 impl Plan {
-    /// What `scenario` comes to with `seed`: always the same.
+    /// Builds the schedule for `scenario`. The same `seed` always gives the same schedule.
     pub fn of(scenario: &Scenario, seed: u64) -> Self {
         let mut acts: Vec<_> = scenario
             .steps
             .iter()
-            .map(|step| Act { at: step.at, until: step.at + step.lasts, fault: step.fault.clone() })
+            .map(|step| ScheduledFault {
+                at: step.at,
+                until: step.at + step.lasts,
+                fault: step.fault.clone(),
+            })
             .collect();
         if let Some(draws) = &scenario.random {
             acts.extend(drawn(draws, scenario.length, &SharedRng::seeded(seed)));
@@ -38,8 +42,9 @@ impl Plan {
     }
 }
 
-/// One after the other, as many as end in time. Each fault comes once before any comes again.
-fn drawn(draws: &Draws, length: Duration, chance: &SharedRng) -> Vec<Act> {
+/// Schedules as many consecutive random faults as fit within `length`. Every fault is used once
+/// before any repeats.
+fn drawn(draws: &RandomFaults, length: Duration, chance: &SharedRng) -> Vec<ScheduledFault> {
     let around = |mean: Duration| mean / 2 + mean.mul_f64(chance.share());
     let (mut acts, mut left, mut now) = (Vec::new(), Vec::new(), around(draws.every));
     loop {
@@ -51,7 +56,7 @@ fn drawn(draws: &Draws, length: Duration, chance: &SharedRng) -> Vec<Act> {
             left.clone_from(&draws.faults);
         }
         let fault = left.swap_remove(chance.below(left.len()));
-        acts.push(Act { at: now, until, fault });
+        acts.push(ScheduledFault { at: now, until, fault });
         now = until + around(draws.every);
     }
 }
@@ -68,9 +73,8 @@ steps: [{at: 5s, fault: kill-all, for: 1s}]
 random: {every: 2s, for: 1s, faults: [kill-leader, pause-leader, bridge]}
 ";
 
-    /// Without it a seed that found something could not be run again, or every seed would be one.
     #[test]
-    fn a_seed_decides() {
+    fn fault_schedule_is_determined_by_seed() {
         let scenario = Scenario::parse(TEXT).unwrap();
         let plan = Plan::of(&scenario, 7);
         assert_eq!(plan, Plan::of(&scenario, 7));

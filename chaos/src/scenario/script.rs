@@ -3,115 +3,116 @@ use std::{fs, path::Path, time::Duration};
 use navarch_config::parse_duration;
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use crate::{error::ChaosError, faults::catalogue, invariants};
+use crate::{error::ChaosError, faults::catalog, invariants};
 
-/// Longest scenario.
+/// Maximum duration of a scenario.
 const LONGEST: Duration = Duration::from_secs(4 * 3_600);
 
-/// What a scenario file says.
+/// The contents of a scenario file.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// What it is called.
+    /// The scenario's name.
     pub name: String,
-    /// What it is to show.
+    /// A description of what the scenario tests.
     #[serde(default)]
     pub about: String,
-    /// How long faults befall the group; settling and judging come on top.
+    /// The duration of the fault phase, excluding recovery and checks.
     #[serde(rename = "for", deserialize_with = "duration")]
     pub length: Duration,
-    /// Decides what the file leaves open.
+    /// The seed for all random choices.
     #[serde(default)]
     pub seed: u64,
-    /// Replicas of the group.
+    /// The number of replicas.
     #[serde(default = "three")]
     pub replicas: usize,
-    /// Clients that write and read. Without machines only.
+    /// The client workload. Mutually exclusive with `machines`.
     #[serde(default)]
     pub load: Option<Load>,
-    /// Pools of a fake cloud, with simulated agents on their machines.
+    /// The workload that scales a pool of fake cloud instances with simulated agents.
     #[serde(default)]
     pub machines: Option<Machines>,
-    /// Faults at certain times.
+    /// Faults at fixed times.
     #[serde(default)]
     pub steps: Vec<Step>,
-    /// Faults at times that the seed draws.
+    /// Faults at random times, determined by the seed.
     #[serde(default)]
-    pub random: Option<Draws>,
-    /// What must hold of it beside what is always checked under such a load.
+    pub random: Option<RandomFaults>,
+    /// Invariants for which the run must produce a result, in addition to the workload's defaults.
     #[serde(default)]
     pub invariants: Vec<String>,
 }
 
-/// Clients.
+/// The settings of a client workload.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Load {
-    /// Clients that write; one for each replica reads.
+    /// The number of writing clients. Each replica also gets one reader.
     pub clients: usize,
-    /// Pools whose targets are registers that three clients each set and read at once.
+    /// The number of pools whose targets serve as registers, each read and written by three
+    /// concurrent clients.
     #[serde(default)]
     pub registers: u32,
 }
 
-/// Machines.
+/// The settings of a scaling workload.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Machines {
-    /// Least of the pool.
+    /// The pool's minimum size.
     pub least: u32,
-    /// Most of the pool.
+    /// The pool's maximum size.
     pub most: u32,
-    /// Between two changes of what is wanted.
+    /// The interval between changes of the pool's target.
     #[serde(deserialize_with = "duration")]
     pub change_every: Duration,
 }
 
-/// One fault at a certain time.
+/// A fault at a fixed time.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
-    /// When, from the start.
+    /// The injection time, relative to the start of the run.
     #[serde(deserialize_with = "duration")]
     pub at: Duration,
-    /// Which, by its name in the catalogue.
+    /// The fault's name in the catalog.
     pub fault: String,
-    /// How long it lasts.
+    /// The fault's duration.
     #[serde(rename = "for", deserialize_with = "duration")]
     pub lasts: Duration,
 }
 
-/// Faults drawn one after the other.
+/// The settings for a sequence of random faults.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Draws {
-    /// From the start until the first one, and from the end of one until the next, half as much more or less.
+pub struct RandomFaults {
+    /// The mean delay before each fault. Actual delays vary by up to 50%.
     #[serde(deserialize_with = "duration")]
     pub every: Duration,
-    /// How long each lasts, half as much more or less.
+    /// The mean duration of each fault. Actual durations vary by up to 50%.
     #[serde(rename = "for", deserialize_with = "duration")]
     pub lasts: Duration,
-    /// Of which it is drawn.
+    /// The names of the faults to choose from.
     pub faults: Vec<String>,
 }
 
 impl Scenario {
-    /// Reads a file.
+    /// Reads and validates a scenario file.
     ///
     /// # Errors
     ///
-    /// What is wrong with it: the key, its value, and what to write instead.
+    /// Fails if the file is unreadable or invalid. The error names the key, its value and the fix.
     pub fn read(path: &Path) -> Result<Self, ChaosError> {
         let name = path.display().to_string();
         let text = fs::read_to_string(path).map_err(ChaosError::system(format!("read {name}")))?;
         Self::parse(&text).map_err(|problem| ChaosError::Scenario { file: name, problem })
     }
 
-    /// Reads a file's text.
+    /// Parses and validates the text of a scenario file.
     ///
     /// # Errors
     ///
-    /// What is wrong with it.
+    /// Returns a message if the scenario is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let scenario: Self = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
         scenario.check()?;
@@ -120,14 +121,14 @@ impl Scenario {
 
     fn check(&self) -> Result<(), String> {
         if self.name.is_empty() {
-            return Err("`name` is empty; give the scenario one".to_owned());
+            return Err("`name` is empty; give the scenario a name".to_owned());
         }
         if self.length.is_zero() || self.length > LONGEST {
-            return Err(format!("`for` is {:?}; it must lie between 1s and 4h", self.length));
+            return Err(format!("`for` is {:?}; it must be between 1s and 4h", self.length));
         }
         if !(1..=7).contains(&self.replicas) {
             let replicas = self.replicas;
-            return Err(format!("`replicas` is {replicas}; 1 to 7 are possible, 3 or 5 usual"));
+            return Err(format!("`replicas` is {replicas}; it must be 1 to 7, usually 3 or 5"));
         }
         if self.load.is_some() == self.machines.is_some() {
             let what = "one of `load` and `machines` must be given, and not both";
@@ -137,7 +138,8 @@ impl Scenario {
             && (least == 0 || most <= least || most > 50)
         {
             return Err(format!(
-                "`machines` has least {least} and most {most}; write 1 or more for `least`, and more than that for `most`, 50 at most"
+                "`machines` has least {least} and most {most}; `least` must be at least 1, and \
+                 `most` must be greater than `least` and at most 50"
             ));
         }
         if self.steps.is_empty() && self.random.is_none() {
@@ -147,7 +149,7 @@ impl Scenario {
         let known: Vec<_> = invariants::all().iter().map(|one| one.name()).collect();
         match self.invariants.iter().find(|name| !known.contains(&name.as_str())) {
             Some(name) => Err(format!(
-                "`invariants` names `{name}`, which there is not; there are {}",
+                "`invariants` names `{name}`, which does not exist; known invariants are {}",
                 known.join(", ")
             )),
             None => Ok(()),
@@ -155,11 +157,11 @@ impl Scenario {
     }
 
     fn check_faults(&self) -> Result<(), String> {
-        let known = catalogue::names();
+        let known = catalog::names();
         let check = |key: &str, name: &String| match known.contains(name) {
             true => Ok(()),
             false => Err(format!(
-                "`{key}` names the fault `{name}`, which there is not; there are {}",
+                "`{key}` names the fault `{name}`, which does not exist; known faults are {}",
                 known.join(", ")
             )),
         };
@@ -167,7 +169,8 @@ impl Scenario {
             check(&format!("steps[{number}].fault"), &step.fault)?;
             if step.at >= self.length {
                 return Err(format!(
-                    "`steps[{number}].at` is {:?}, but the scenario ends after {:?}; begin it earlier",
+                    "`steps[{number}].at` is {:?}, but the scenario ends after {:?}; schedule \
+                     the step earlier",
                     step.at, self.length
                 ));
             }
@@ -205,9 +208,8 @@ steps:
   - {at: 1s, fault: kill-leader, for: 500ms}
 ";
 
-    /// Without it a slip of the pen would give another scenario than the one that is written.
     #[test]
-    fn mistakes_are_told_by_key_value_and_remedy() {
+    fn scenario_errors_name_the_key_and_the_fix() {
         let scenario = Scenario::parse(GOOD).unwrap();
         assert_eq!((scenario.replicas, scenario.length), (3, Duration::from_secs(10)));
         let table = [
@@ -223,14 +225,13 @@ steps:
             ("for: 10s", "for: 10s\nrandom: {every: 1s, for: 1s, faults: []}", "`random.faults`"),
         ];
         for (old, new, expected) in table {
-            let told = Scenario::parse(&GOOD.replace(old, new)).unwrap_err();
-            assert!(told.contains(expected), "{new}: {told}");
+            let error_text = Scenario::parse(&GOOD.replace(old, new)).unwrap_err();
+            assert!(error_text.contains(expected), "{new}: {error_text}");
         }
     }
 
-    /// Without it a scenario that is shipped could name what there is not.
     #[test]
-    fn shipped_scenarios_are_sound() {
+    fn bundled_scenarios_are_valid_and_cover_every_fault() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
         let mut faults = std::collections::BTreeSet::new();
         for entry in fs::read_dir(folder).unwrap() {
@@ -239,7 +240,7 @@ steps:
             faults.extend(scenario.random.iter().flat_map(|draws| draws.faults.clone()));
         }
         let missing: Vec<_> =
-            catalogue::names().into_iter().filter(|name| !faults.contains(name)).collect();
+            catalog::names().into_iter().filter(|name| !faults.contains(name)).collect();
         assert!(missing.is_empty(), "no scenario has {missing:?}");
     }
 }

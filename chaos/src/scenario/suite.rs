@@ -3,10 +3,10 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use serde::Serialize;
 
-use super::{Means, Performance, Scenario, perform};
+use super::{Scenario, ScenarioRun, SuiteContext, perform};
 use crate::{
     error::ChaosError,
-    faults::catalogue::LEADER_IN_MINORITY,
+    faults::catalog::LEADER_IN_MINORITY,
     host::Host,
     proc::{GroupOptions, named_program},
     record::Injection,
@@ -15,45 +15,46 @@ use crate::{
     shim::Shim,
 };
 
-/// What a scenario takes beside its length: starting, settling, judging. For choosing what fits into a time.
-const BESIDE: Duration = Duration::from_secs(15);
+/// Estimated time that a scenario needs for startup, recovery and checks. Used to decide which
+/// scenarios fit within `--all-within`.
+const OVERHEAD: Duration = Duration::from_secs(15);
 
-/// `navarch-chaos scenario`
+/// Options for `navarch-chaos scenario`.
 #[derive(Clone, Debug, Args)]
 pub struct ScenarioOptions {
     /// Scenario files
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Decides what the files leave open [default: what each file says]
+    /// Seed for random choices [default: the seed in each file]
     #[arg(long)]
     pub seed: Option<u64>,
-    /// Begin none that would end later than this; those left out are told
+    /// Skip and report scenarios that would not finish within this total time
     #[arg(long, value_name = "DURATION", value_parser = super::suite::duration)]
     pub all_within: Option<Duration>,
-    /// Leave a record of each for the report in this folder
+    /// Directory to write run records to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
-    /// A newer build of the program, for groups of two versions
+    /// A newer build of the binary, for mixed-version groups
     #[arg(long, value_name = "FILE", value_parser = named_program)]
     pub other_navarch: Option<PathBuf>,
 }
 
-/// What came of all scenarios.
+/// The results of `navarch-chaos scenario`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct SuiteReport {
-    /// Each that was performed.
-    pub performances: Vec<Performance>,
-    /// Each that was left out, with the reason.
+    /// The results of each scenario that ran.
+    pub performances: Vec<ScenarioRun>,
+    /// The skipped scenarios, with reasons.
     pub left_out: Vec<String>,
-    /// What must not be, of all of them.
+    /// The violations from all scenarios.
     pub violations: Vec<String>,
 }
 
-/// Performs scenarios one after the other.
+/// Runs scenarios sequentially.
 ///
 /// # Errors
 ///
-/// If one cannot be read or performed.
+/// Fails if a scenario cannot be read or run.
 pub async fn suite(
     host: &Host,
     group: GroupOptions,
@@ -63,36 +64,37 @@ pub async fn suite(
     for file in &options.files {
         scenarios.push((file, Scenario::read(file)?));
     }
-    // Without a leader in a minority a set shows nothing: such a one must not be what there is no time for.
+    // Scenarios with the required leader-in-minority fault run first, so that the time limit does
+    // not skip them.
     scenarios.sort_by_key(|(_, scenario)| !has_the_main_fault(scenario));
     let (build, shim) = (Build::of(&group.program).await, Shim::build().await?);
     if let Err(why) = &shim {
-        eprintln!("SKIPPED: faults of disks and clocks: {why}");
+        eprintln!("SKIPPED: disk and clock faults: {why}");
     }
-    let means = Means { group, other_program: options.other_navarch.clone(), shim };
+    let means = SuiteContext { group, other_program: options.other_navarch.clone(), shim };
     let (start, mut report) = (host.clock.now(), SuiteReport::default());
     for (file, scenario) in &scenarios {
-        let end = host.clock.now().since(start) + scenario.length + BESIDE;
+        let end = host.clock.now().since(start) + scenario.length + OVERHEAD;
         if let Some(limit) = options.all_within.filter(|limit| end > *limit) {
             let name = &scenario.name;
-            report.left_out.push(format!("{name}: it would not end within {limit:?}"));
+            report.left_out.push(format!("{name}: would not finish within {limit:?}"));
             continue;
         }
         let seed = options.seed.unwrap_or(scenario.seed);
         let performance = perform(host, &means, scenario, seed).await?;
-        tell(&performance);
+        print_summary(&performance);
         if let Some(directory) = &options.record {
             let command = format!("navarch-chaos scenario {} --seed {seed}", file.display());
             performance.record(command, &build).save(directory)?;
         }
         let name = &scenario.name;
-        let told =
-            performance.violations.iter().map(|told| format!("{name} (seed {seed}): {told}"));
-        report.violations.extend(told);
+        let line =
+            performance.violations.iter().map(|line| format!("{name} (seed {seed}): {line}"));
+        report.violations.extend(line);
         report.performances.push(performance);
     }
     if report.performances.is_empty() {
-        let what = format!("no scenario was performed: {}", report.left_out.join("; "));
+        let what = format!("no scenario was run: {}", report.left_out.join("; "));
         report.violations.push(what);
     }
     Ok(report)
@@ -104,9 +106,9 @@ fn has_the_main_fault(scenario: &Scenario) -> bool {
     all.into_iter().any(|fault| fault == LEADER_IN_MINORITY)
 }
 
-/// Progress, for whoever waits: stdout has the report alone.
-fn tell(performance: &Performance) {
-    let Performance { name, took_ms, violations, .. } = performance;
+/// Prints a scenario's summary to stderr, keeping stdout for the report.
+fn print_summary(performance: &ScenarioRun) {
+    let ScenarioRun { name, took_ms, violations, .. } = performance;
     let [injected, skipped, indeterminate] = performance.injections();
     eprintln!(
         "{name}: {injected} faults injected, {skipped} skipped, {indeterminate} indeterminate, {} violations, {:.0} s",
@@ -145,7 +147,7 @@ impl Report for SuiteReport {
                 writes.to_string(),
             ]);
         }
-        rows.extend(self.left_out.iter().map(|told| vec![format!("LEFT OUT  {told}")]));
+        rows.extend(self.left_out.iter().map(|line| vec![format!("LEFT OUT  {line}")]));
         rows
     }
 

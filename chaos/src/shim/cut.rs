@@ -9,33 +9,33 @@ use std::{
 use navarch_host::SharedRng;
 use serde::Serialize;
 
-use super::{Board, Counter, Journal, Note, Operation, Survivors};
+use super::{Counter, FaultControls, Journal, Note, Operation, UnsyncedWrites};
 
-/// What a power cut did to the files of one replica.
+/// The effect of a simulated power loss on one replica's files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Damage {
-    /// Writes and truncations that no sync had made durable.
+    /// The number of writes and truncations that were not synced.
     pub unsynced: usize,
-    /// Of them those that are wholly gone.
+    /// The number of unsynced writes and truncations that were lost completely.
     pub lost: usize,
-    /// Of them those of which a part is gone.
+    /// The number of unsynced writes that were partially lost.
     pub torn: usize,
-    /// Names that no sync of their directory had made durable.
+    /// The number of directory entry changes whose directory was not synced.
     pub unsynced_names: usize,
-    /// Of them those that are gone again.
+    /// The number of unsynced directory entry changes that were rolled back.
     pub lost_names: usize,
 }
 
-/// A power cut: the files of a replica, which was just killed, as a disk would have them.
+/// Simulates power loss by rolling back unsynced changes in the files of a killed replica.
 pub struct Cut<'a> {
-    board: &'a Board,
+    board: &'a FaultControls,
     chance: &'a SharedRng,
-    survivors: Survivors,
+    survivors: UnsyncedWrites,
     files: HashMap<u64, File>,
     damage: Damage,
 }
 
-/// A write that was taken back, and what it had written.
+/// A write that was rolled back, with the data that it had written.
 struct Undone {
     inode: u64,
     offset: u64,
@@ -43,20 +43,20 @@ struct Undone {
 }
 
 impl<'a> Cut<'a> {
-    /// Brings the files of `board` to what was synced, and lets `survivors` of the rest stand. From then on all of
-    /// it counts as synced.
+    /// Rolls the replica's files back to their synced state, then reapplies the unsynced changes
+    /// that `survivors` selects. The result counts as synced.
     ///
     /// # Errors
     ///
-    /// If the journal is not whole, or a file cannot be changed.
+    /// Fails if the shim's journal is incomplete or a file cannot be changed.
     pub fn make(
-        board: &'a Board,
+        board: &'a FaultControls,
         chance: &'a SharedRng,
-        survivors: Survivors,
+        survivors: UnsyncedWrites,
     ) -> io::Result<Damage> {
-        let trouble = board.count(Counter::Trouble)?;
-        if trouble > 0 || board.count(Counter::Attached)? == 0 {
-            let problem = format!("the shim was not loaded, or missed {trouble} operations");
+        let unrecorded = board.count(Counter::Unrecorded)?;
+        if unrecorded > 0 || board.count(Counter::Attached)? == 0 {
+            let problem = format!("the shim was not loaded, or missed {unrecorded} operations");
             return Err(io::Error::other(problem));
         }
         let journal = Journal::read(board)?;
@@ -67,40 +67,40 @@ impl<'a> Cut<'a> {
         let mut cut = Self { board, chance, survivors, files, damage: Damage::default() };
         let lost: Vec<_> = journal.judged().into_iter().filter(|(_, durable)| !durable).collect();
         let lost: Vec<&Note> = lost.into_iter().map(|(note, _)| note).collect();
-        let gone = cut.names_to_go(&lost);
-        let undone = cut.take_back(&lost, &gone)?;
-        cut.let_stand(&undone)?;
+        let gone = cut.lost_entry_changes(&lost);
+        let undone = cut.undo(&lost, &gone)?;
+        cut.reapply_survivors(&undone)?;
         let damage = cut.damage;
         board.forget()?;
         Ok(damage)
     }
 
-    /// The places in `lost` of the names that do not survive.
-    fn names_to_go(&mut self, lost: &[&Note]) -> HashSet<usize> {
+    /// Returns the indices in `lost` of the directory entry changes to roll back.
+    fn lost_entry_changes(&mut self, lost: &[&Note]) -> HashSet<usize> {
         let mut by_folder: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-        for (place, note) in lost.iter().enumerate().filter(|(_, note)| note.is_of_a_name()) {
-            by_folder.entry(note.inode).or_default().push(place);
+        for (index, note) in lost.iter().enumerate().filter(|(_, note)| note.is_entry_change()) {
+            by_folder.entry(note.inode).or_default().push(index);
         }
         let mut gone = HashSet::new();
-        for places in by_folder.values() {
-            let kept = self.survivors.names(self.chance, places.len());
-            self.damage.unsynced_names += places.len();
-            self.damage.lost_names += places.len() - kept;
-            gone.extend(places.iter().skip(kept));
+        for indices in by_folder.values() {
+            let kept = self.survivors.names(self.chance, indices.len());
+            self.damage.unsynced_names += indices.len();
+            self.damage.lost_names += indices.len() - kept;
+            gone.extend(indices.iter().skip(kept));
         }
         gone
     }
 
-    /// Undoes what was never synced, the last first.
-    fn take_back(&mut self, lost: &[&Note], gone: &HashSet<usize>) -> io::Result<Vec<Undone>> {
+    /// Undoes the unsynced operations in reverse order.
+    fn undo(&mut self, lost: &[&Note], gone: &HashSet<usize>) -> io::Result<Vec<Undone>> {
         let mut undone = Vec::new();
-        for (place, note) in lost.iter().enumerate().rev() {
+        for (index, note) in lost.iter().enumerate().rev() {
             match &note.operation {
                 Operation::SyncBegins { .. } | Operation::SyncEnds { .. } => {}
                 Operation::Write { offset, old_size, old } => {
                     self.damage.unsynced += 1;
                     if let Some(file) = self.files.get(&note.inode) {
-                        undone.push(take_back_write(file, note.inode, *offset, (*old_size, old))?);
+                        undone.push(undo_write(file, note.inode, *offset, (*old_size, old))?);
                     }
                 }
                 Operation::Truncate { length, old_size, old } => {
@@ -116,8 +116,8 @@ impl<'a> Cut<'a> {
                 | Operation::Unlink { .. }
                 | Operation::MakeDirectory { .. }
                 | Operation::RemoveDirectory { .. } => {
-                    if gone.contains(&place) {
-                        self.take_back_name(&note.operation)?;
+                    if gone.contains(&index) {
+                        self.undo_entry_change(&note.operation)?;
                     }
                 }
             }
@@ -126,7 +126,7 @@ impl<'a> Cut<'a> {
         Ok(undone)
     }
 
-    fn take_back_name(&self, operation: &Operation) -> io::Result<()> {
+    fn undo_entry_change(&self, operation: &Operation) -> io::Result<()> {
         let kept = |number: &u64| self.board.kept().join(number.to_string());
         match operation {
             Operation::Create { path } => unless_missing(fs::remove_file(path)),
@@ -137,7 +137,7 @@ impl<'a> Cut<'a> {
             Operation::Unlink { path, kept: number } => {
                 number.as_ref().map_or(Ok(()), |number| fs::rename(kept(number), path))
             }
-            // Without its name nothing in it can be reached.
+            // Losing a directory's entry makes all of its contents unreachable.
             Operation::MakeDirectory { path } => unless_missing(fs::remove_dir_all(path)),
             Operation::RemoveDirectory { path } => fs::create_dir_all(path),
             Operation::Write { .. }
@@ -147,18 +147,18 @@ impl<'a> Cut<'a> {
         }
     }
 
-    /// Writes again what survives, the first first.
-    fn let_stand(&mut self, undone: &[Undone]) -> io::Result<()> {
+    /// Reapplies the surviving parts of the undone writes, in their original order.
+    fn reapply_survivors(&mut self, undone: &[Undone]) -> io::Result<()> {
         for Undone { inode, offset, new } in undone {
             let length = u64::try_from(new.len()).unwrap_or(u64::MAX);
             let parts = self.survivors.parts(self.chance, *offset, length);
-            let stands: u64 = parts.iter().map(|(from, to)| to - from).sum();
-            self.damage.lost += usize::from(stands == 0);
-            self.damage.torn += usize::from(stands > 0 && stands < length);
+            let surviving: u64 = parts.iter().map(|(from, to)| to - from).sum();
+            self.damage.lost += usize::from(surviving == 0);
+            self.damage.torn += usize::from(surviving > 0 && surviving < length);
             let Some(file) = self.files.get(inode) else { continue };
             for (from, to) in parts {
-                let place = |at: u64| usize::try_from(at - offset).unwrap_or(usize::MAX);
-                if let Some(part) = new.get(place(from)..place(to)) {
+                let index = |at: u64| usize::try_from(at - offset).unwrap_or(usize::MAX);
+                if let Some(part) = new.get(index(from)..index(to)) {
                     file.write_all_at(part, from)?;
                 }
             }
@@ -167,15 +167,15 @@ impl<'a> Cut<'a> {
     }
 }
 
-/// Puts the old bytes back. What was written is read first: all later writes are undone already.
-fn take_back_write(
+/// Undoes one write and returns its data. All later writes must already be undone.
+fn undo_write(
     file: &File,
     inode: u64,
     offset: u64,
     (old_size, old): (u64, &[u8]),
 ) -> io::Result<Undone> {
     let size = file.metadata()?.len();
-    // A write covers what it replaced, and beyond the old end whatever it added.
+    // The write's extent is the bytes that it replaced, plus any that it appended.
     let replaced = offset + u64::try_from(old.len()).unwrap_or(u64::MAX);
     let end = if size > old_size { size } else { replaced };
     let mut new = vec![0; usize::try_from(end.saturating_sub(offset)).unwrap_or(0)];
@@ -185,7 +185,7 @@ fn take_back_write(
     Ok(Undone { inode, offset, new })
 }
 
-/// Opens every file below `folder`, by its inode.
+/// Opens every file under `folder` and adds it to `files`, keyed by inode.
 fn open_all(folder: &Path, files: &mut HashMap<u64, File>) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path: PathBuf = entry?.path();
@@ -199,7 +199,8 @@ fn open_all(folder: &Path, files: &mut HashMap<u64, File>) -> io::Result<()> {
     Ok(())
 }
 
-/// What is not there need not be removed: the operation was noted, and the kill came before it.
+/// Ignores `NotFound`, because the replica may have been killed after an operation was recorded but
+/// before it ran.
 fn unless_missing(result: io::Result<()>) -> io::Result<()> {
     match result {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

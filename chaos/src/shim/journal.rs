@@ -3,29 +3,30 @@ use std::{
     fs, io,
 };
 
-use super::{Board, Note, Operation};
+use super::{FaultControls, Note, Operation};
 
-/// What a replica did to its files since all that was on the disk counted as synced, in the order in which it
-/// took effect.
+/// A replica's file operations, in order, since its disk was last treated as fully synced.
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     notes: Vec<Note>,
 }
 
 impl Journal {
-    /// Reads what the shim of `board` wrote. A record that a kill cut short is none: its operation was never done.
+    /// Reads the shim's journal. A truncated final record is ignored, because its operation never
+    /// ran.
     ///
     /// # Errors
     ///
-    /// If the file cannot be read, or holds something else.
-    pub fn read(board: &Board) -> io::Result<Self> {
+    /// Fails if the file cannot be read or is corrupt.
+    pub fn read(board: &FaultControls) -> io::Result<Self> {
         let bytes = fs::read(board.journal())?;
         let (mut rest, mut notes) = (bytes.as_slice(), Vec::new());
         while let Some((note, further)) = Note::take(rest) {
             notes.push(note);
             rest = further;
         }
-        // What is left may be one record's beginning; a record further on would be damage.
+        // Trailing bytes may be one truncated record, but a complete record after them indicates
+        // corruption.
         let whole_elsewhere = (1..rest.len()).any(|at| Note::take(&rest[at..]).is_some());
         if whole_elsewhere {
             let at = bytes.len() - rest.len();
@@ -34,11 +35,12 @@ impl Journal {
         Ok(Self { notes })
     }
 
-    /// All notes, each with whether a sync has made it durable. A sync covers what was done to its file, or to
-    /// the names in its directory, before it began.
+    /// Returns each operation and whether it is durable. A successful sync covers the operations on
+    /// its file or directory that preceded its start.
     pub fn judged(&self) -> Vec<(&Note, bool)> {
         let mut begun = HashMap::new();
-        // For each inode, how many notes of the journal come before its last successful sync.
+        // For each inode, this holds the number of records that precede the start of its last
+        // successful sync.
         let mut covered: BTreeMap<u64, usize> = BTreeMap::new();
         for (at, note) in self.notes.iter().enumerate() {
             match note.operation {
@@ -75,9 +77,8 @@ mod tests {
         Note { inode, operation: Operation::Write { offset: 0, old_size: 0, old: Vec::new() } }
     }
 
-    /// Without it a write beside a sync could count as synced, or one before it as lost.
     #[test]
-    fn a_sync_covers_what_was_before_it_began() {
+    fn sync_covers_only_writes_that_precede_its_start() {
         let begins = |inode, id| Note { inode, operation: Operation::SyncBegins { id } };
         let ends = |inode, id| Note { inode, operation: Operation::SyncEnds { id } };
         let notes =

@@ -1,33 +1,38 @@
 use std::path::Path;
 
-use super::Board;
+use super::FaultControls;
 use crate::{error::ChaosError, preload::Preload, proc::ReplicaPaths};
 
-/// The library's source, which travels with this program.
+/// The shim's C source, embedded in this binary.
 const SOURCE: &str = include_str!("../../shim/shim.c");
 
-/// The library, ready to be preloaded. It goes with the last clone.
+/// The compiled shim library. The file is deleted when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub struct Shim(Preload);
 
 impl Shim {
-    /// Builds it; `Ok(Err(why))` where that cannot be done on this machine, which is a reason to skip.
+    /// Compiles the shim. Returns `Ok(Err(reason))` if this machine cannot build it, in which case
+    /// the run should be skipped.
     ///
     /// # Errors
     ///
-    /// If the compiler refuses the source, or there is no room for it.
+    /// Fails if compilation fails or the files cannot be written.
     pub async fn build() -> Result<Result<Self, String>, ChaosError> {
         Ok(Preload::compile("shim", SOURCE).await?.map(Self))
     }
 
-    /// Lays out the levers of the replica that is to lie at `place`.
+    /// Creates the shim's control files for one replica under `directory`.
     ///
     /// # Errors
     ///
-    /// If the files cannot be made.
-    pub fn board(&self, directory: &Path, place: &ReplicaPaths) -> Result<Board, ChaosError> {
-        let folder = directory.join(format!("{}.shim", place.name));
-        let made = Board::lay_out(&folder, &place.data_dir, self.0.library());
-        made.map_err(ChaosError::system(format!("lay the shim of {} out", place.name)))
+    /// Fails if the files cannot be created.
+    pub fn board(
+        &self,
+        directory: &Path,
+        paths: &ReplicaPaths,
+    ) -> Result<FaultControls, ChaosError> {
+        let folder = directory.join(format!("{}.shim", paths.name));
+        let made = FaultControls::lay_out(&folder, &paths.data_dir, self.0.library());
+        made.map_err(ChaosError::system(format!("create the shim files for {}", paths.name)))
     }
 }

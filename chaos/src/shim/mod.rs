@@ -1,15 +1,15 @@
-//! What stands between a replica and its disk and clock: a library that is preloaded, with levers to pull while the
-//! replica runs, and a journal from which a power cut is made.
+//! A preloaded library that injects disk and clock faults into a running replica, and records its
+//! file operations to simulate power loss.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`Shim`] (`library`) | the library, built from `chaos/shim/shim.c` with the machine's C compiler |
-//! | [`Board`], [`Lever`], [`Counter`] (`board`) | the levers and counters of one replica |
-//! | [`Journal`] (`journal`), [`Note`] (`note`) | what a replica did to its files since they were last synced |
-//! | [`Cut`], [`Damage`] (`cut`) | the power fails: only synced bytes stay, and some of the others |
-//! | `survivors` | which of the unsynced ones |
+//! | [`Shim`] (`library`) | the library, built from `chaos/shim/shim.c` with the local C compiler |
+//! | [`FaultControls`], [`FaultSwitch`], [`Counter`] (`controls`) | one replica's fault switches and counters |
+//! | [`Journal`] (`journal`), [`Note`] (`note`) | a replica's file operations since the last sync |
+//! | [`Cut`], [`Damage`] (`cut`) | simulates power loss, keeping synced data and some unsynced data |
+//! | `survivors` | chooses which unsynced writes survive |
 
-mod board;
+mod controls;
 mod cut;
 mod journal;
 mod library;
@@ -18,9 +18,9 @@ mod note;
 mod shim_test;
 mod survivors;
 
-pub use board::{Board, Counter, Lever};
+pub use controls::{Counter, FaultControls, FaultSwitch};
 pub use cut::{Cut, Damage};
 pub use journal::Journal;
 pub use library::Shim;
 pub use note::{Note, Operation};
-pub use survivors::Survivors;
+pub use survivors::UnsyncedWrites;

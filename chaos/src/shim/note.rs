@@ -1,86 +1,87 @@
 use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _, path::PathBuf};
 
-/// What every record begins with.
+/// The magic number at the start of every record.
 const MAGIC: u32 = 0x4e41_5653;
 
-/// Bytes of a record before its name and data.
+/// Size in bytes of a record's header, which precedes its path and data.
 const HEAD: usize = 4 + 4 + 4 * 8 + 4 + 4;
 
-/// One thing that a replica did to its files.
+/// One file operation that the shim recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
-    /// The file, or for names the directory that they lie in.
+    /// The inode of the file, or of the parent directory for directory entry changes.
     pub inode: u64,
-    /// What was done.
+    /// The recorded operation.
     pub operation: Operation,
 }
 
-/// What was done.
+/// A file system operation, with the data needed to undo it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Bytes were written.
+    /// Data was written to a file.
     Write {
-        /// Where.
+        /// The offset of the write.
         offset: u64,
-        /// How long the file was before, bytes.
+        /// The file's previous size, in bytes.
         old_size: u64,
-        /// What they replaced.
+        /// The bytes that were overwritten.
         old: Vec<u8>,
     },
-    /// The file was cut, or made longer.
+    /// A file was truncated or extended.
     Truncate {
-        /// How long it is since, bytes.
+        /// The file's new size, in bytes.
         length: u64,
-        /// How long it was before, bytes.
+        /// The file's previous size, in bytes.
         old_size: u64,
-        /// What was cut off.
+        /// The bytes that were removed.
         old: Vec<u8>,
     },
-    /// A sync began.
+    /// A sync started.
     SyncBegins {
-        /// Which.
+        /// The ID that pairs the sync's start with its end.
         id: u64,
     },
-    /// A sync has succeeded.
+    /// A sync succeeded.
     SyncEnds {
-        /// Which.
+        /// The ID that pairs the sync's end with its start.
         id: u64,
     },
     /// A file was created.
     Create {
-        /// Its name.
+        /// The path of the new file.
         path: PathBuf,
     },
-    /// A file got another name.
+    /// A file was renamed.
     Rename {
-        /// The name that it had.
+        /// The old path.
         from: PathBuf,
-        /// The name that it has.
+        /// The new path.
         to: PathBuf,
-        /// The number of the file that had this name before.
+        /// The ID of the preserved copy of the file that the rename replaced, if any.
         kept: Option<u64>,
     },
-    /// A file lost its name.
+    /// A file was unlinked.
     Unlink {
-        /// The name.
+        /// The removed path.
         path: PathBuf,
-        /// The number of the file.
+        /// The ID of the preserved copy of the file, if any.
         kept: Option<u64>,
     },
-    /// A directory was made.
+    /// A directory was created.
     MakeDirectory {
-        /// Its name.
+        /// The path of the new directory.
         path: PathBuf,
     },
     /// A directory was removed.
     RemoveDirectory {
-        /// Its name.
+        /// The path of the removed directory.
         path: PathBuf,
     },
 }
 
 impl Note {
-    /// The first record of `bytes`, and the rest; `None` where no whole record lies there.
+    /// Parses the first record in `bytes` and returns it with the remaining bytes. Returns `None`
+    /// if there is no complete record.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
         let head = bytes.get(..HEAD)?;
         let word = |at: usize| Some(u32::from_le_bytes(head.get(at..at + 4)?.try_into().ok()?));
@@ -112,8 +113,8 @@ impl Note {
         Some((Self { inode, operation }, bytes.get(end..)?))
     }
 
-    /// Whether it changed the names in a directory, not the bytes of a file.
-    pub fn is_of_a_name(&self) -> bool {
+    /// Returns whether the operation changed a directory entry rather than file contents.
+    pub fn is_entry_change(&self) -> bool {
         match self.operation {
             Operation::Write { .. }
             | Operation::Truncate { .. }
@@ -127,8 +128,8 @@ impl Note {
         }
     }
 
-    /// Whether it is a mark of a sync, and changed nothing itself.
-    pub fn is_of_a_sync(&self) -> bool {
+    /// Returns whether the record marks the start or end of a sync.
+    pub fn is_sync_marker(&self) -> bool {
         matches!(self.operation, Operation::SyncBegins { .. } | Operation::SyncEnds { .. })
     }
 }

@@ -1,21 +1,22 @@
 use navarch_host::SharedRng;
 
-/// How much of what was never synced is on the disk all the same.
+/// Which unsynced writes survive a simulated power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Survivors {
-    /// Nothing.
+pub enum UnsyncedWrites {
+    /// No unsynced write survives.
     None,
-    /// All of it.
+    /// Every unsynced write survives.
     All,
-    /// Some writes, whole or in part, in no order: what a disk's cache had got round to.
+    /// A random subset of writes survives, whole or torn, as if a disk cache had been partly
+    /// flushed.
     Some {
         /// Writes are torn at multiples of this many bytes.
         sector: u64,
     },
 }
 
-impl Survivors {
-    /// One of them; most often some.
+impl UnsyncedWrites {
+    /// Chooses a random variant, most often `Some`.
     pub fn draw(chance: &SharedRng) -> Self {
         match chance.below(8) {
             0 | 1 => Self::None,
@@ -25,7 +26,7 @@ impl Survivors {
         }
     }
 
-    /// The parts of a write of `length` bytes at `offset` that survive, as offsets in the file.
+    /// Returns the file ranges that survive from a write of `length` bytes at `offset`.
     pub(super) fn parts(self, chance: &SharedRng, offset: u64, length: u64) -> Vec<(u64, u64)> {
         let end = offset + length;
         let sector = match self {
@@ -50,8 +51,8 @@ impl Survivors {
         parts
     }
 
-    /// How many of `count` changes of one directory's names survive, the oldest first: file systems keep their
-    /// order.
+    /// Returns how many of a directory's `count` entry changes survive. They are always the oldest,
+    /// because file systems preserve their order.
     pub(super) fn names(self, chance: &SharedRng, count: usize) -> usize {
         match self {
             Self::None => 0,
@@ -65,11 +66,10 @@ impl Survivors {
 mod tests {
     use super::*;
 
-    /// Without it a torn write would be whole, or torn where no disk tears.
     #[test]
-    fn parts_end_at_sectors() {
+    fn torn_writes_split_at_sector_boundaries() {
         let chance = SharedRng::seeded(5);
-        let some = Survivors::Some { sector: 512 };
+        let some = UnsyncedWrites::Some { sector: 512 };
         let mut torn = 0;
         for _ in 0..200 {
             for (from, to) in some.parts(&chance, 700, 2_000) {
@@ -79,7 +79,7 @@ mod tests {
             }
         }
         assert!(torn > 50, "{torn}");
-        assert_eq!(Survivors::None.parts(&chance, 0, 9), []);
-        assert_eq!(Survivors::All.parts(&chance, 0, 9), [(0, 9)]);
+        assert_eq!(UnsyncedWrites::None.parts(&chance, 0, 9), []);
+        assert_eq!(UnsyncedWrites::All.parts(&chance, 0, 9), [(0, 9)]);
     }
 }

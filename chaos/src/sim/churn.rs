@@ -7,13 +7,14 @@ use navarch_proto::api;
 use super::cloud::CloudModel;
 use crate::operator::Operator;
 
-/// Longest pause between two actions.
+/// Maximum random delay between actions.
 const LONGEST_PAUSE: Duration = Duration::from_secs(6);
-/// After this long a silenced agent is switched on again, where it is: its node may be lost by then, or not.
+/// How long an agent is temporarily silenced. It is close to the heartbeat timeout, so the node may
+/// or may not be declared lost.
 const SILENCE: Duration = Duration::from_secs(9);
 
-/// Gives controllers something to do: pools are scaled, agents and machines die, nodes fall ill and are cleared. What fails is
-/// not tried again: something else comes soon.
+/// Generates work for the controllers by scaling pools, killing agents and instances, and reporting
+/// nodes as unhealthy. Failed actions are not retried.
 pub(super) struct Churn {
     pub(super) operator: Operator,
     pub(super) market: CloudModel,
@@ -21,58 +22,58 @@ pub(super) struct Churn {
     pub(super) chance: SharedRng,
 }
 
-/// What may be done.
+/// A change that the churn generator makes to the fleet.
 #[derive(Clone, Copy, Debug)]
 enum Action {
     Scale,
     Silence,
-    SilenceForAWhile,
-    TakeAway,
-    FallIll,
-    FallIllAndBeCleared,
+    SilenceTemporarily,
+    DeleteInstance,
+    ReportUnhealthy,
+    ReportUnhealthyThenUncordon,
 }
 
 const ACTIONS: [Action; 6] = [
     Action::Scale,
     Action::Silence,
-    Action::SilenceForAWhile,
-    Action::TakeAway,
-    Action::FallIll,
-    Action::FallIllAndBeCleared,
+    Action::SilenceTemporarily,
+    Action::DeleteInstance,
+    Action::ReportUnhealthy,
+    Action::ReportUnhealthyThenUncordon,
 ];
 
 impl Churn {
-    /// Goes on until it is dropped.
+    /// Performs random actions until the future is dropped.
     pub(super) async fn run(self) {
         loop {
             self.clock.sleep(LONGEST_PAUSE.mul_f64(self.chance.share())).await;
             let action = ACTIONS[self.chance.below(ACTIONS.len())];
-            // What failed is not made up for.
-            let _ = self.carry_out(action).await;
+            // A failed action is skipped, because another follows soon.
+            let _ = self.perform(action).await;
         }
     }
 
-    async fn carry_out(&self, action: Action) -> Option<()> {
+    async fn perform(&self, action: Action) -> Option<()> {
         match action {
             Action::Scale => self.scale().await,
             Action::Silence => {
                 self.market.silence(&self.victim()?);
                 Some(())
             }
-            Action::SilenceForAWhile => {
+            Action::SilenceTemporarily => {
                 let machine = self.victim()?;
                 self.market.silence(&machine);
                 self.clock.sleep(SILENCE).await;
                 self.market.revive(&machine);
                 Some(())
             }
-            Action::TakeAway => {
-                self.market.take_away(&self.victim()?);
+            Action::DeleteInstance => {
+                self.market.reclaim(&self.victim()?);
                 Some(())
             }
-            Action::FallIll => self.fall_ill().await.map(drop),
-            Action::FallIllAndBeCleared => {
-                let node_id = self.fall_ill().await?;
+            Action::ReportUnhealthy => self.report_unhealthy().await.map(drop),
+            Action::ReportUnhealthyThenUncordon => {
+                let node_id = self.report_unhealthy().await?;
                 self.clock.sleep(SILENCE / 3).await;
                 self.operator.uncordon(node_id).await;
                 Some(())
@@ -87,14 +88,15 @@ impl Churn {
         self.operator.call::<ScalePool>(request).await.map(drop)
     }
 
-    /// A machine whose agent runs.
+    /// Returns a random instance whose agent is running.
     fn victim(&self) -> Option<String> {
         let powered = self.market.powered();
         powered.get(self.chance.below(powered.len())).cloned()
     }
 
-    /// Two unhealthy reports; answers the node, which bears its machine's id.
-    async fn fall_ill(&self) -> Option<String> {
+    /// Sends two unhealthy reports for a random node and returns its ID, which is also its cloud
+    /// ID.
+    async fn report_unhealthy(&self) -> Option<String> {
         let node_id = self.victim()?;
         for _ in 0..2 {
             let result = api::HealthCheckResult {

@@ -1,4 +1,4 @@
-//! A group in which one wall clock is a year off, from its first day on.
+//! Tests a group in which one replica's wall clock is wrong by a year from the start.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -16,12 +16,12 @@ use secrecy::SecretString;
 
 use super::{
     cloud::{CloudModel, now_ms},
+    cluster::CLIENTS,
     group_size::REPLICAS,
     judge::address,
     network::{SimulatedNetwork, replica_host},
     replica::Replica,
     seed_run::simulation,
-    stage::CLIENTS,
     tasks::OneThread,
     trace::Trace,
 };
@@ -29,15 +29,14 @@ use crate::{host::Host, wait::until};
 
 const YEAR_MS: i64 = 365 * 86_400_000;
 const DAY_MS: u64 = 86_400_000;
-/// Machines that the pools ask for at least.
+/// The sum of the pools' minimum sizes.
 const MACHINES: usize = 12;
-/// Longer than a node may be silent.
+/// How long each replica leads. Longer than the heartbeat timeout.
 const TERM: Duration = Duration::from_secs(11);
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Without it one replica with a wrong clock would end all tokens, or all nodes, once it leads or no longer does.
 #[test]
-fn one_clock_that_is_a_year_off_ends_nothing() {
+fn replica_clock_off_by_a_year_expires_no_tokens_or_nodes() {
     for wrong_by_ms in [-YEAR_MS, YEAR_MS] {
         with_deep_stack("simulation", 64 << 20, || play(wrong_by_ms)).unwrap();
     }
@@ -60,12 +59,13 @@ fn play(wrong_by_ms: i64) {
     sim.run().unwrap();
 }
 
-/// Each replica leads for a while; a token that lasts a day and all machines work throughout.
+/// Makes each replica the leader in turn, checking that a one-day token stays valid and all nodes
+/// stay active.
 async fn observe(host: &Host) {
     let every: Vec<String> = (0..REPLICAS).map(address).collect();
     let client = host.client(&every).unwrap();
-    until(host, "the highest level", LIMIT, || raise(&client)).await.unwrap();
-    until(host, "all machines", LIMIT, || machines(&client)).await.unwrap();
+    until(host, "upgrade to the highest feature level", LIMIT, || raise(&client)).await.unwrap();
+    until(host, "activation of all nodes", LIMIT, || machines(&client)).await.unwrap();
     let create = api::CreateTokenRequest {
         id: "ada".to_owned(),
         name: "ada".to_owned(),
@@ -80,7 +80,7 @@ async fn observe(host: &Host) {
     let mut have_led = BTreeSet::new();
     for index in (0..REPLICAS).chain([0, 1]) {
         let name = replica_host(index);
-        until(host, "another leader", LIMIT, || transfer(&client, &name)).await.unwrap();
+        until(host, "leadership transfer", LIMIT, || transfer(&client, &name)).await.unwrap();
         have_led.insert(name);
         host.clock.sleep(TERM).await;
         for server in &every {
@@ -120,7 +120,7 @@ async fn raise(client: &Client) -> Result<(), String> {
     }
 }
 
-/// That all nodes work.
+/// Succeeds if enough nodes exist and all of them are active.
 async fn machines(client: &Client) -> Result<(), String> {
     let answer = client.call::<ListNodes>(api::ListNodesRequest::default(), &options()).await;
     let nodes = answer.map_err(|error| error.to_string())?.message.nodes;
@@ -131,16 +131,16 @@ async fn machines(client: &Client) -> Result<(), String> {
     }
 }
 
-/// That the replica `name` leads; else it is asked to.
+/// Succeeds if the replica `name` is the leader, and otherwise requests a transfer to it.
 async fn transfer(client: &Client, name: &str) -> Result<(), String> {
     let answer = client.call::<ListReplicas>(api::ListReplicasRequest {}, &options()).await;
     let listed = answer.map_err(|error| error.to_string())?.message;
     let wanted = listed.replicas.iter().find(|replica| replica.name == name);
-    let to = wanted.ok_or("it is not listed")?.id;
+    let to = wanted.ok_or("the replica is not listed")?.id;
     if listed.leader_id == to {
         return Ok(());
     }
     let request = api::TransferLeaderRequest { to };
     let _ = client.call::<TransferLeader>(request, &options()).await;
-    Err(format!("{} leads", listed.leader_id))
+    Err(format!("the leader is {}", listed.leader_id))
 }

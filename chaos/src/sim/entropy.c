@@ -1,10 +1,9 @@
-/* Makes a process repeat itself: what it takes for chance comes from a seed, the time of day stands still, and other time
- * passes by being asked for.
+/* Makes a process deterministic: randomness comes from a seed, the wall clock is frozen, and other clocks advance only
+ * when read.
  *
- * Loaded with LD_PRELOAD into a simulated run, whose clocks come from the simulation. Everything else in the process that asks
- * for chance (hash maps, identifiers, pauses), for the time of day (HTTP's date header) or for time that has passed (how long
- * HTTP/2 remembers a stream that was reset) then gets the same each time, however busy the machine is. Nothing here is for
- * secrets. */
+ * Loaded with LD_PRELOAD into a simulation, which has its own clocks. All other uses of randomness (hash maps,
+ * identifiers, jitter), the wall clock (HTTP's date header) and elapsed time (how long HTTP/2 remembers a reset stream)
+ * then give the same results in every run, regardless of machine load. Not suitable for secrets. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <stdint.h>
@@ -12,18 +11,18 @@
 #include <sys/types.h>
 #include <time.h>
 
-/* The functions here are to be found in place of the system's. */
+/* These functions are exported so that they override the system's. */
 #pragma GCC visibility push(default)
 
 /* 2026-01-01T00:00:00Z */
 #define TIME_OF_DAY 1767225600
-/* So much later is each reading of a clock that counts time, nanoseconds: as long as simulated work really takes, about. */
+/* Nanoseconds by which a monotonic clock advances per reading, roughly the real cost of simulated work. */
 #define READING 1000
 
 static uint64_t state;
 static int seeded;
 
-/* SplitMix64 (Steele, Lea, Flood 2014): one multiplication chain a word, any seed will do. */
+/* SplitMix64 (Steele, Lea, Flood 2014), which is cheap and accepts any seed. */
 static uint64_t next(void) {
     uint64_t word = __atomic_add_fetch(&state, 0x9e3779b97f4a7c15u, __ATOMIC_RELAXED);
     word = (word ^ (word >> 30)) * 0xbf58476d1ce4e5b9u;
@@ -59,8 +58,8 @@ int getentropy(void *buffer, size_t length) {
 
 typedef int clock_reader(clockid_t, struct timespec *);
 
-/* Begins where the system's clock is, so that a deadline reckoned from it is not long past for the system. It soon falls
- * behind: nothing in a simulated run may wait on the system's clock. One thread reads it, or readings would not repeat. */
+/* The fake clock starts at the system clock's value, so that deadlines derived from it are not long past. It soon falls
+ * behind, so a simulation must never wait on the system clock. Only one thread may read it, or runs would differ. */
 static void count_time(clock_reader *real, struct timespec *time) {
     static uint64_t counted;
     uint64_t unset = 0;

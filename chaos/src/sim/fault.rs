@@ -4,70 +4,71 @@ use navarch_fake_cloud::faults::FaultKind as RequestFault;
 use navarch_provider::fake::CloudFault;
 use serde::{Deserialize, Serialize};
 
-/// What can go wrong in a simulated run, by the names that all layers use.
+/// A kind of simulated fault. The serialized names are shared with the other test layers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultKind {
-    /// The leader's host crashes: what it had not synced is lost.
+    /// The leader's host crashes and loses its unsynced data.
     KillLeader,
-    /// So does a follower's.
+    /// A follower's host crashes.
     KillFollower,
-    /// So do the leader's and one more.
+    /// The hosts of the leader and one follower crash.
     KillMajority,
-    /// So do all.
+    /// All replica hosts crash.
     KillAll,
-    /// Each is restarted in turn.
+    /// Each replica is restarted in turn.
     RollingRestart,
-    /// The leader reaches nobody, and nobody reaches it.
+    /// The leader is partitioned from all other hosts.
     IsolateLeader,
-    /// The leader reaches no other replica; clients, nodes and the cloud still reach it.
+    /// The leader is partitioned from the other replicas, but not from clients, nodes or the cloud.
     LeaderInMinority,
-    /// Two replicas that reach one another only through the third.
+    /// Two replicas are partitioned from each other, but both reach the third.
     Bridge,
-    /// What the leader sends to the others is lost, what they send to it is not.
+    /// Messages from the leader to the followers are dropped, in that direction only.
     OneWay,
-    /// The leader and one follower do not reach one another.
+    /// The leader is partitioned from one follower.
     LeaderFollower,
-    /// Clients reach no replica.
+    /// Clients are partitioned from all replicas.
     ClientsOnly,
-    /// Nodes reach no replica.
+    /// Nodes are partitioned from all replicas.
     NodesOnly,
-    /// The leader does not reach the cloud.
+    /// The leader cannot reach the cloud.
     CloudOnly,
-    /// Every message between replicas takes long.
+    /// All messages between replicas are delayed.
     SlowNetwork,
-    /// The leader's links are held and released in turns: nothing is lost, much is late.
+    /// The leader's links alternate between held and released, which delays messages without losing
+    /// them.
     Flapping,
-    /// A replica's log cannot be synced: it must stop.
+    /// A replica's log sync fails, after which the replica must stop.
     SyncFailure,
-    /// Syncs of one replica take long.
+    /// One replica's syncs are slow.
     SlowDisk,
-    /// The leader's wall clock leaps an hour ahead, and back.
+    /// The leader's wall clock jumps forward by an hour until the fault is healed.
     ClockForward,
-    /// It leaps an hour back, and ahead again.
+    /// The leader's wall clock jumps back by an hour until the fault is healed.
     ClockBack,
-    /// It leaps to and fro.
+    /// The leader's wall clock jumps back and forth repeatedly.
     ClockStrobe,
-    /// The cloud has faults of every kind.
+    /// The cloud returns a mix of errors, timeouts and delays.
     RestlessCloud,
-    /// The cloud sells nothing.
+    /// The cloud has no capacity.
     NoCapacity,
-    /// The cloud's listings are old.
+    /// The cloud returns stale instance lists.
     StaleList,
-    /// What the cloud sells has ended already.
+    /// Newly launched instances are already terminated.
     SoldDead,
-    /// What the cloud sells never boots.
+    /// Newly launched instances never boot.
     NeverBoots,
-    /// The cloud refuses to deal with anybody, as with a key that has expired.
+    /// The cloud rejects all requests, as it would for an expired key.
     CloudRefuses,
-    /// What the cloud sells has the id of a machine that was given back.
+    /// Newly launched instances reuse the IDs of terminated ones.
     ReusedIds,
-    /// A part of the cloud's listings cannot be read.
+    /// Some entries in the cloud's instance lists cannot be parsed.
     OddListing,
 }
 
 impl FaultKind {
-    /// Every kind.
+    /// All kinds of simulated fault.
     pub const ALL: [Self; 28] = [
         Self::KillLeader,
         Self::KillFollower,
@@ -99,19 +100,20 @@ impl FaultKind {
         Self::OddListing,
     ];
 
-    /// Those that half of all plans have one of, beside the others.
-    pub(super) const OF_PURCHASES: [Self; 5] =
+    /// The launch faults. Half of all plans include one in addition to their other faults.
+    pub(super) const LAUNCH_FAULTS: [Self; 5] =
         [Self::SoldDead, Self::NeverBoots, Self::CloudRefuses, Self::ReusedIds, Self::OddListing];
 
-    /// Faults of the same ground do not overlap: the end of one would end the other.
-    pub(super) fn ground(self) -> Ground {
+    /// Returns the subsystem that the fault affects. Faults in the same subsystem must not overlap,
+    /// because healing one would heal the other.
+    pub(super) fn subsystem(self) -> Subsystem {
         match self {
             Self::KillLeader
             | Self::KillFollower
             | Self::KillMajority
             | Self::KillAll
             | Self::RollingRestart
-            | Self::SyncFailure => Ground::Hosts,
+            | Self::SyncFailure => Subsystem::Hosts,
             Self::IsolateLeader
             | Self::LeaderInMinority
             | Self::Bridge
@@ -120,9 +122,9 @@ impl FaultKind {
             | Self::ClientsOnly
             | Self::NodesOnly
             | Self::SlowNetwork
-            | Self::Flapping => Ground::Network,
-            Self::SlowDisk => Ground::Disks,
-            Self::ClockForward | Self::ClockBack | Self::ClockStrobe => Ground::Clocks,
+            | Self::Flapping => Subsystem::Network,
+            Self::SlowDisk => Subsystem::Disks,
+            Self::ClockForward | Self::ClockBack | Self::ClockStrobe => Subsystem::Clocks,
             Self::CloudOnly
             | Self::RestlessCloud
             | Self::NoCapacity
@@ -131,11 +133,11 @@ impl FaultKind {
             | Self::NeverBoots
             | Self::CloudRefuses
             | Self::ReusedIds
-            | Self::OddListing => Ground::Cloud,
+            | Self::OddListing => Subsystem::Cloud,
         }
     }
 
-    /// What is wrong with the cloud as a whole meanwhile.
+    /// Returns the cloud-wide fault that this kind enables, if any.
     pub(super) fn of_the_cloud(self) -> Option<CloudFault> {
         match self {
             Self::SoldDead => Some(CloudFault::SellsDead),
@@ -147,7 +149,8 @@ impl FaultKind {
         }
     }
 
-    /// What the cloud does to requests meanwhile: kind, share of requests, milliseconds.
+    /// Returns the per-request cloud faults that this kind enables, as (kind, probability, delay in
+    /// milliseconds).
     pub(super) fn cloud_faults(self) -> &'static [(RequestFault, f64, u64)] {
         match self {
             Self::RestlessCloud => &[
@@ -165,7 +168,7 @@ impl FaultKind {
         }
     }
 
-    /// Its name, as in reports.
+    /// Returns the fault's name in reports.
     pub fn name(self) -> String {
         let name = serde_json::to_value(self).ok();
         name.and_then(|name| name.as_str().map(str::to_owned)).unwrap_or_default()
@@ -178,9 +181,9 @@ impl fmt::Display for FaultKind {
     }
 }
 
-/// What a fault is done to.
+/// The subsystem that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ground {
+pub(super) enum Subsystem {
     Hosts,
     Network,
     Disks,
@@ -188,13 +191,13 @@ pub(super) enum Ground {
     Cloud,
 }
 
-/// A fault that a plan has.
+/// One scheduled fault in a simulation plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// When it strikes, since the start of the run.
+    /// The injection time, relative to the start of the run.
     pub from: Duration,
-    /// When it is healed.
+    /// The time at which the fault is healed.
     pub until: Duration,
 }

@@ -1,2 +1,2 @@
-/// Replicas of a simulated group.
+/// Number of replicas in a simulated group.
 pub(super) const REPLICAS: usize = 3;

@@ -15,10 +15,10 @@ use tokio::sync::watch;
 use super::{
     churn::Churn,
     cloud::CloudModel,
-    dismissal::{Dismissal, Seen},
     network::address_of,
     recovery_phase::RecoveryPhase,
     replica::{MAXIMA, PORT},
+    revocation::{RevocationCheck, RevocationResults},
     trace::Trace,
 };
 use crate::{
@@ -26,76 +26,77 @@ use crate::{
     evidence::{Evidence, group},
     host::Host,
     invariants::{self, Invariant},
-    load::{Follower, Workload, WorkloadOptions, conclude},
+    load::{EventWatcher, Workload, WorkloadOptions, conclude},
     members::Members,
     operator::Operator,
     record::InvariantRecord,
     wait::until,
 };
 
-/// How long a new group may take to serve.
+/// Timeout for a new group to start serving.
 const FORM_LIMIT: Duration = Duration::from_secs(30);
-/// Between two times that the next level is asked for.
+/// Interval between attempts to raise the feature level.
 const RAISE_EVERY: Duration = Duration::from_secs(4);
-/// How long clients go on after all is healed.
+/// How long the workload continues after all faults are healed.
 const AFTERMATH: Duration = Duration::from_secs(3);
-/// Limit of one call.
+/// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// What must hold of the fleet, beside what must hold of what clients write.
-const OF_THE_FLEET: [&dyn Invariant; 9] = [
-    &invariants::BoughtOnce,
+/// The fleet invariants, which are checked in addition to those on client writes.
+const FLEET_INVARIANTS: [&dyn Invariant; 9] = [
+    &invariants::LaunchedOnce,
     &invariants::IntentFirst,
     &invariants::LaunchesPaused,
     &invariants::NoMassReplacement,
     &invariants::NothingLeaks,
     &invariants::OneSessionActs,
-    &invariants::OrderedWithinTarget,
+    &invariants::RequestedWithinTarget,
     &invariants::TerminateReason,
     &invariants::WithinMaximum,
 ];
 
-/// What a run came to.
+/// The results of checking one simulation run.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Judgement {
+pub(super) struct CheckResults {
     pub(super) writes: u64,
     pub(super) reads: u64,
     pub(super) machines: usize,
     pub(super) invariants: Vec<InvariantRecord>,
-    /// What must not be.
+    /// The violations found.
     pub(super) violations: Vec<String>,
 }
 
-/// Clients and judge of one run; on a host of their own.
+/// Runs a simulation's workload and checks on a dedicated simulated host.
 pub(super) struct Judge {
     pub(super) host: Host,
-    /// A client of each replica alone.
+    /// Each replica's name and a client that connects only to it.
     pub(super) replicas: Vec<(String, Client)>,
     pub(super) market: CloudModel,
     pub(super) chance: SharedRng,
     pub(super) trace: Trace,
-    /// Turns true once all is healed.
+    /// Becomes true when all faults are healed.
     pub(super) healed: watch::Receiver<bool>,
 }
 
 impl Judge {
-    /// Loads the group until all is healed, and then judges it.
-    pub(super) async fn run(self) -> Result<Judgement, ChaosError> {
+    /// Runs the workload until all faults are healed, then checks the invariants.
+    pub(super) async fn run(self) -> Result<CheckResults, ChaosError> {
         let client = self.client()?;
-        until(&self.host, "the first answer", FORM_LIMIT, || async {
-            let asked = client.call::<ListPools>(api::ListPoolsRequest {}, &options()).await;
-            asked.map(drop).map_err(|error| error.to_string())
+        until(&self.host, "the group's first response", FORM_LIMIT, || async {
+            let response = client.call::<ListPools>(api::ListPoolsRequest {}, &options()).await;
+            response.map(drop).map_err(|error| error.to_string())
         })
         .await?;
-        self.trace.tell(format_args!("the group serves"));
+        self.trace.log(format_args!("the group is serving"));
         let load = WorkloadOptions {
             writers: 3,
             write_pause: Duration::from_millis(250),
-            // The fleet loses nodes that do not beat one by one, and those of pools would wait for their turn.
+            // Nodes without heartbeats would use up the rate limit on losses and delay the pools'
+            // nodes.
             new_nodes: 0,
             read_pause: Duration::from_millis(150),
         };
-        let follower = Follower::start(&self.host, client.clone(), 0);
+        let follower = EventWatcher::start(&self.host, client.clone(), 0);
         let workload = Workload::start(&self.host, &self, load)?;
         let unrest = Churn {
             operator: Operator::new(client.clone()),
@@ -104,51 +105,56 @@ impl Judge {
             chance: self.chance.clone(),
         };
         let seen = Mutex::default();
-        let dismissal = Dismissal { judge: &self, client: &client, seen: &seen };
+        let dismissal = RevocationCheck { judge: &self, client: &client, seen: &seen };
         let mut healed = self.healed.clone();
         tokio::select! {
-            // The sender lives as long as the simulation.
+            // This cannot fail, because the sender lives as long as the simulation.
             _ = healed.wait_for(|healed| *healed) => {}
             () = unrest.run() => {}
             () = self.raise_levels(&client) => {}
             () = dismissal.run() => {}
         }
-        until(&self.host, "the highest level", FORM_LIMIT, || self.raise_level(&client)).await?;
+        until(&self.host, "upgrade to the highest feature level", FORM_LIMIT, || {
+            self.raise_level(&client)
+        })
+        .await?;
         self.host.clock.sleep(AFTERMATH).await;
         let history = workload.stop().await;
-        self.trace.tell(format_args!("clients have stopped"));
+        self.trace.log(format_args!("clients have stopped"));
         let (host, market, trace) = (&self.host, &self.market, &self.trace);
         let operator = Operator::new(client.clone());
         let settled = RecoveryPhase { host, operator, market, trace }.settle().await;
         let checked = conclude(&self.host, &self, &history, follower).await?;
-        self.trace.tell(format_args!("state {} at {}", checked.state_hash, checked.applied_index));
+        self.trace.log(format_args!("state {} at {}", checked.state_hash, checked.applied_index));
         let evidence = self.evidence(&client).await?;
         for event in evidence.journal() {
             self.trace.note(format_args!("{event:?}"));
         }
         let counts = history.counts();
-        let mut of_the_fleet = invariants::judge(&OF_THE_FLEET, &evidence);
-        let seen: Seen = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
-        of_the_fleet.push(seen.into_record());
+        let mut fleet_results = invariants::judge(&FLEET_INVARIANTS, &evidence);
+        let seen: RevocationResults = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
+        fleet_results.push(seen.into_record());
         let mut violations = checked.beside(&history);
-        // What clients saw is always there to be judged; of the fleet a run may have nothing to show.
+        // Client invariants always have evidence, so unknown counts as a failure. Fleet invariants
+        // may legitimately have none.
         violations.extend(invariants::unmet(&checked.invariants));
-        violations.extend(invariants::complaints(&of_the_fleet));
+        violations.extend(invariants::violation_messages(&fleet_results));
         violations.extend(settled.err().map(|error| error.to_string()));
-        Ok(Judgement {
+        Ok(CheckResults {
             writes: counts.writes,
             reads: counts.reads,
             machines: evidence.ledger.as_ref().map_or(0, Vec::len),
-            invariants: [checked.invariants, of_the_fleet].concat(),
+            invariants: [checked.invariants, fleet_results].concat(),
             violations,
         })
     }
 
-    /// Asks for the next level again and again, in the middle of faults; it is refused until all replicas know it.
+    /// Keeps trying to raise the feature level during faults. The request is rejected until all
+    /// replicas support the level.
     async fn raise_levels(&self, client: &Client) {
         loop {
             self.host.clock.sleep(RAISE_EVERY).await;
-            // What stands in the way will go.
+            // Failures are temporary, and the next iteration retries.
             let _ = self.raise_level(client).await;
         }
     }
@@ -176,7 +182,7 @@ impl Judge {
     }
 }
 
-/// Where clients reach replica `index`.
+/// Returns the client address of replica `index`.
 pub(super) fn address(index: usize) -> String {
     format!("{}:{PORT}", address_of(index))
 }

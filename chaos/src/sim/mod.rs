@@ -1,53 +1,54 @@
-//! The real control plane in simulated time: replicas, agents and clients on one thread, on a network, clocks, disks and a
-//! cloud that a seed decides about.
+//! Deterministic simulation of the real control plane. Replicas, agents and clients run on one
+//! thread, and a seed controls the network, clocks, disks and cloud.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `seed_run` | [`run_seed`]: one seed, from its group's start to the verdict |
-//! | `plan`, `fault`, `kept` | which faults strike when, drawn from the seed |
-//! | `group_size` | how many replicas a group has |
-//! | `stage` | the hosts, and what faults do to them |
-//! | `replica` | one replica: what it stands on, and how it is started again |
-//! | `network`, `tasks` | turmoil's network and a host's only thread, as a replica wants them |
-//! | `cloud` | a cloud with faults and a ledger |
-//! | `dismissal` | somebody whose token is revoked, and who goes on asking |
-//! | `churn` | what gives controllers something to do |
-//! | `judge`, `recovery_phase` | load and checks; the wait until all is as it should be |
-//! | `regressions` | [`REGRESSIONS`]: seeds that found something once |
-//! | `trace` | the hash by which two runs of a seed are compared |
-//! | `entropy` | chance and the time of day for a whole process, so that a run repeats itself |
+//! | `seed_run` | [`run_seed`]: runs one seed from startup to verdict |
+//! | `plan`, `fault`, `fault_filter` | the fault schedule, derived from the seed |
+//! | `group_size` | the number of replicas |
+//! | `cluster` | the simulated hosts, and fault injection into them |
+//! | `replica` | one replica's environment and restarts |
+//! | `network`, `tasks` | adapters from turmoil's network and executor to a replica's host traits |
+//! | `cloud` | a cloud model with faults and a ledger |
+//! | `revocation` | checks that revoked tokens are rejected |
+//! | `churn` | generates work for the controllers |
+//! | `judge`, `recovery_phase` | the workload and checks; the wait for convergence |
+//! | `regressions` | [`REGRESSIONS`]: seeds that once found a bug |
+//! | `trace` | the hash used to compare two runs of a seed |
+//! | `entropy` | replaces a process's randomness and wall clock, for determinism |
 //!
-//! A run has two phases. In the first, faults strike a group under load. Then all is healed, and within a limit the
-//! group must serve again, have lost nothing, and have bought and kept what its pools ask for.
+//! A run has two phases. In the first, faults are injected into a group under load. In the second,
+//! all faults are healed, and within a time limit the group must serve again, have lost no data,
+//! and have every pool at its target.
 //!
-//! What is simulated: the network between replicas, agents and clients (delay, cuts in one or both directions, messages held
-//! back), each replica's clocks and log (what was not synced is lost in a crash), the cloud, and chance. Snapshots and
-//! identities are real files, which crashes leave alone. Not simulated: threads, sled, sockets, TLS; the runs with processes
-//! have these.
+//! The simulation covers the network between replicas, agents and clients (delays, one-way and
+//! two-way partitions, held messages), each replica's clocks and log (a crash loses unsynced data),
+//! the cloud, and randomness. Snapshots and identities are real files, which crashes do not affect.
+//! Threads, sled, sockets and TLS are not simulated; the runs with real processes cover them.
 
 mod churn;
 #[cfg(test)]
 mod clocks_test;
 mod cloud;
-mod dismissal;
+mod cluster;
 mod entropy;
 mod fault;
+mod fault_filter;
 mod group_size;
 mod judge;
-mod kept;
 mod network;
 mod plan;
 mod recovery_phase;
 mod regressions;
 mod replica;
+mod revocation;
 mod seed_run;
-mod stage;
 mod tasks;
 mod trace;
 
 pub use entropy::Entropy;
 pub use fault::{Fault, FaultKind};
-pub use kept::Kept;
+pub use fault_filter::FaultFilter;
 pub use plan::Plan;
 pub use regressions::REGRESSIONS;
 pub use seed_run::{SeedOptions, SeedOutcome, run_seed};

@@ -13,20 +13,21 @@ use turmoil::net::{TcpListener, TcpStream};
 
 use super::trace::Trace;
 
-/// Configured addresses of replicas are on loopback, where plain text is allowed: the last byte less this is the replica.
+/// Last octet of the first replica's address. Replicas use loopback addresses, where plaintext is
+/// allowed.
 const FIRST_HOST: u8 = 10;
 
-/// The address that replica `index` is configured with, without a port.
+/// Returns the configured IP address of replica `index`.
 pub(super) fn address_of(index: usize) -> String {
     format!("127.0.0.{}", usize::from(FIRST_HOST) + index)
 }
 
-/// What turmoil calls the host of replica `index`.
+/// Returns the turmoil host name of replica `index`.
 pub(super) fn replica_host(index: usize) -> String {
     format!("r{}", index + 1)
 }
 
-/// turmoil's network, as a host on it sees it.
+/// One host's view of turmoil's simulated network.
 #[derive(Clone)]
 pub(super) struct SimulatedNetwork {
     host: String,
@@ -78,9 +79,10 @@ impl Network for SimulatedNetwork {
     }
 }
 
-/// The host behind a configured address.
+/// Maps a replica's configured IP address to its turmoil host name.
 fn named(host: &str) -> io::Result<String> {
-    let unknown = || io::Error::new(io::ErrorKind::NotFound, format!("nobody is at {host}"));
+    let unknown =
+        || io::Error::new(io::ErrorKind::NotFound, format!("no simulated host at {host}"));
     let address: Ipv4Addr = host.parse().map_err(|_| unknown())?;
     let last = address.octets()[3].checked_sub(FIRST_HOST).ok_or_else(unknown)?;
     Ok(replica_host(usize::from(last)))
@@ -105,7 +107,7 @@ impl Acceptor for SimulatedPort {
     }
 }
 
-/// A connection whose writes are in the trace.
+/// A connection that records its writes in the trace.
 struct Watched {
     stream: TcpStream,
     host: String,
@@ -135,7 +137,7 @@ impl AsyncWrite for Watched {
         written
     }
 
-    /// One segment for all slices: turmoil would send each alone.
+    /// Combines all slices into one segment, because turmoil would send each separately.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -4,90 +4,93 @@ use navarch_host::SharedRng;
 
 use super::{
     fault::{Fault, FaultKind},
+    fault_filter::FaultFilter,
     group_size::REPLICAS,
-    kept::Kept,
 };
 use crate::report::millis_of;
 
-/// Before that the group forms and buys its first machines.
+/// Earliest start of a fault, which leaves time for the group to form and launch its first
+/// instances.
 const FIRST: Duration = Duration::from_secs(8);
-/// Faults of a plan.
-const FEWEST: usize = 4;
-const MOST: usize = 9;
-/// Tells what is drawn for upgrades from what is drawn for faults.
-const UPGRADES: u64 = 0x0b1d_5eed;
-/// And what is drawn for purchases.
-const PURCHASES: u64 = 0x0bad_5a1e;
-/// How long a fault lasts.
+/// Minimum number of faults drawn for a plan.
+const MIN_FAULTS: usize = 4;
+const MAX_FAULTS: usize = 9;
+/// Mixed into the seed so that upgrade times use a separate random stream.
+const UPGRADE_SALT: u64 = 0x0b1d_5eed;
+/// Mixed into the seed so that launch faults use a separate random stream.
+const LAUNCH_FAULT_SALT: u64 = 0x0bad_5a1e;
+/// Minimum duration of a fault.
 const SHORTEST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(15);
-/// Purchases fail for so long that machines are given up meanwhile, and the pauses after them are seen.
-const PURCHASES_FAIL: Duration = Duration::from_secs(25);
-/// Between two faults of the same ground.
+/// Duration of a launch fault, long enough for instances to be marked as failed and for the backoff
+/// to start.
+const LAUNCH_FAULT_DURATION: Duration = Duration::from_secs(25);
+/// Minimum gap between two faults in the same subsystem.
 const REST: Duration = Duration::from_secs(1);
 
-/// Which faults strike a run when, drawn from its seed.
+/// The fault schedule of a simulation run, derived from its seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// In the order of time.
+    /// The faults, sorted by start time.
     pub faults: Vec<Fault>,
-    /// When each replica is upgraded. Until then it runs a build that knows level 0 alone. Empty: all run this build from
-    /// the start.
+    /// The time at which each replica is upgraded from a build that supports only feature level 0.
+    /// Empty if all replicas start on the current build.
     pub upgrades: Vec<Duration>,
-    /// When the last is healed at the latest: the end of the first phase.
+    /// The end of the fault phase, by which all faults are healed.
     pub heals: Duration,
 }
 
 impl Plan {
-    /// The plan of `seed`, for a first phase of `length`. Every kind of fault is as likely as any other; two of one ground
-    /// never overlap.
+    /// Generates the plan for `seed` with a fault phase of `length`. Fault kinds are equally
+    /// likely, and faults in the same subsystem never overlap.
     pub fn draw(seed: u64, length: Duration) -> Self {
         let chance = SharedRng::seeded(seed);
-        let count = FEWEST + chance.below(MOST - FEWEST + 1);
+        let count = MIN_FAULTS + chance.below(MAX_FAULTS - MIN_FAULTS + 1);
         let mut faults: Vec<Fault> = Vec::new();
         for _ in 0..count {
-            let usual = FaultKind::ALL.len() - FaultKind::OF_PURCHASES.len();
+            let usual = FaultKind::ALL.len() - FaultKind::LAUNCH_FAULTS.len();
             let kind = FaultKind::ALL[chance.below(usual)];
             let room = length.saturating_sub(FIRST + SHORTEST);
             let from = FIRST + room.mul_f64(chance.share());
             let lasts = SHORTEST + (LONGEST - SHORTEST).mul_f64(chance.share().powi(2));
             let until = (from + lasts).min(length);
             let fault = Fault { kind, from: whole_ms(from), until: whole_ms(until) };
-            if faults.iter().all(|other| stand_apart(other, &fault)) {
+            if faults.iter().all(|other| are_compatible(other, &fault)) {
                 faults.push(fault);
             }
         }
-        let purchases = draw_purchases(seed, length);
-        faults
-            .extend(purchases.filter(|fault| faults.iter().all(|other| stand_apart(other, fault))));
+        let launch_fault = draw_launch_fault(seed, length);
+        faults.extend(
+            launch_fault.filter(|fault| faults.iter().all(|other| are_compatible(other, fault))),
+        );
         faults.sort_by_key(|fault| fault.from);
         Self { faults, upgrades: draw_upgrades(seed, length), heals: length }
     }
 
-    /// The same with only the faults that are kept.
+    /// Returns a copy of the plan with only the faults in `kept`.
     #[must_use]
-    pub fn only(&self, kept: &Kept) -> Self {
+    pub fn only(&self, kept: &FaultFilter) -> Self {
         let numbered = self.faults.iter().enumerate();
         let faults = numbered.filter(|(number, _)| kept.has(*number)).map(|(_, fault)| *fault);
         Self { faults: faults.collect(), ..self.clone() }
     }
 }
 
-/// In half of all seeds the cloud sells machines that are of no use, or none at all. What they draw leaves their other faults as they
-/// are.
-fn draw_purchases(seed: u64, length: Duration) -> Option<Fault> {
-    let chance = SharedRng::seeded(seed ^ PURCHASES);
-    let kinds = FaultKind::OF_PURCHASES;
+/// Draws a launch fault for half of all seeds, without affecting the seed's other faults.
+fn draw_launch_fault(seed: u64, length: Duration) -> Option<Fault> {
+    let chance = SharedRng::seeded(seed ^ LAUNCH_FAULT_SALT);
+    let kinds = FaultKind::LAUNCH_FAULTS;
     let kind = *kinds.get(chance.below(2 * kinds.len()))?;
-    let room = length.saturating_sub(FIRST + PURCHASES_FAIL);
+    let room = length.saturating_sub(FIRST + LAUNCH_FAULT_DURATION);
     let from = whole_ms(FIRST + room.mul_f64(chance.share()));
-    let until = (from + PURCHASES_FAIL).min(length);
+    let until = (from + LAUNCH_FAULT_DURATION).min(length);
     (from < until).then_some(Fault { kind, from, until })
 }
 
-/// Half of all seeds begin with a group of the release before. What they draw leaves their faults as they are.
+/// Draws upgrade times for half of all seeds, which then start on the previous release. Does not
+/// affect the seed's faults.
 fn draw_upgrades(seed: u64, length: Duration) -> Vec<Duration> {
-    let chance = SharedRng::seeded(seed ^ UPGRADES);
+    let chance = SharedRng::seeded(seed ^ UPGRADE_SALT);
     if chance.below(2) == 0 {
         return Vec::new();
     }
@@ -95,8 +98,8 @@ fn draw_upgrades(seed: u64, length: Duration) -> Vec<Duration> {
     (0..REPLICAS).map(|_| whole_ms(FIRST + room.mul_f64(chance.share()))).collect()
 }
 
-fn stand_apart(one: &Fault, other: &Fault) -> bool {
-    one.kind.ground() != other.kind.ground()
+fn are_compatible(one: &Fault, other: &Fault) -> bool {
+    one.kind.subsystem() != other.kind.subsystem()
         || one.until + REST < other.from
         || other.until + REST < one.from
 }
@@ -111,9 +114,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a seed would be another run each time, or some faults would never strike.
     #[test]
-    fn plans_repeat_and_all_of_them_have_every_fault() {
+    fn plans_are_deterministic_and_together_cover_every_fault_kind() {
         let length = Duration::from_secs(60);
         assert_eq!(Plan::draw(7, length), Plan::draw(7, length));
         let mut kinds = BTreeSet::new();
@@ -123,18 +125,17 @@ mod tests {
             for (number, fault) in plan.faults.iter().enumerate() {
                 assert!(fault.from < fault.until && fault.until <= length, "{fault:?}");
                 let later = plan.faults.iter().skip(number + 1);
-                assert!(later.clone().all(|other| stand_apart(fault, other)), "seed {seed}");
+                assert!(later.clone().all(|other| are_compatible(fault, other)), "seed {seed}");
             }
             kinds.extend(plan.faults.iter().map(|fault| fault.kind));
         }
         assert_eq!(kinds.len(), FaultKind::ALL.len());
     }
 
-    /// Without it a run could not be replayed with fewer faults.
     #[test]
-    fn a_plan_can_keep_some_of_its_faults() {
+    fn filtered_plan_keeps_only_selected_faults() {
         let plan = Plan::draw(3, Duration::from_secs(60));
-        let two = plan.only(&Kept::first(3).without(1));
+        let two = plan.only(&FaultFilter::first(3).without(1));
         assert_eq!(two.faults, [plan.faults[0], plan.faults[2]]);
         assert_eq!(two.heals, plan.heals);
     }

@@ -6,15 +6,16 @@ use navarch_proto::api::{ListPoolsRequest, PoolInfo};
 use super::{cloud::CloudModel, replica::MAXIMA, trace::Trace};
 use crate::{error::ChaosError, host::Host, operator::Operator, wait::until};
 
-/// How long peace may take: pauses after capacity failures last minutes, and what a cloud does not show is not
-/// believed for more than one.
+/// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and an instance
+/// missing from a listing is doubted for over a minute.
 const LIMIT: Duration = Duration::from_secs(400);
-/// So long breakers have to close by themselves, a window and a little more.
-const BREAKER_PATIENCE: Duration = Duration::from_secs(25);
-/// Between two looks.
+/// How long to wait for breakers to close automatically, slightly longer than their window.
+const BREAKER_TIMEOUT: Duration = Duration::from_secs(25);
+/// Interval between polls.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The second phase: nothing strikes any more, and every pool has to come to its target.
+/// The second phase of a simulation, in which no faults are active and every pool must reach its
+/// target.
 pub(super) struct RecoveryPhase<'a> {
     pub(super) host: &'a Host,
     pub(super) operator: Operator,
@@ -23,63 +24,63 @@ pub(super) struct RecoveryPhase<'a> {
 }
 
 impl RecoveryPhase<'_> {
-    /// Waits until every pool has its target, all of it running, and the cloud has as many machines, each with its agent: one
-    /// that fell silent a moment ago is about to be lost, and its pool at peace only after that.
+    /// Waits until every pool has its target number of running instances and the cloud agrees.
+    /// Every instance must also have a live agent, since a silent one is about to be replaced.
     pub(super) async fn settle(&self) -> Result<(), ChaosError> {
         let begun = self.host.clock.now();
-        let told = RefCell::new(String::new());
-        until(self.host, "peace", LIMIT, || async {
+        let last_logged = RefCell::new(String::new());
+        until(self.host, "fleet convergence", LIMIT, || async {
             self.host.clock.sleep(PAUSE).await;
-            self.operator.clear_the_well().await;
+            self.operator.uncordon_recovered_nodes().await;
             self.operator.retry_pools().await;
-            if self.host.clock.now().since(begun) > BREAKER_PATIENCE {
+            if self.host.clock.now().since(begun) > BREAKER_TIMEOUT {
                 self.operator.close_breakers().await;
             }
             let missing = self.missing().await;
             if let Err(missing) = &missing
-                && *missing != *told.borrow()
+                && *missing != *last_logged.borrow()
             {
-                self.trace.tell(format_args!("no peace yet: {missing}"));
-                told.replace(missing.clone());
+                self.trace.log(format_args!("not converged yet: {missing}"));
+                last_logged.replace(missing.clone());
             }
             missing
         })
         .await
     }
 
-    /// What peace lacks.
+    /// Succeeds if the fleet has converged, and otherwise describes the differences.
     async fn missing(&self) -> Result<(), String> {
         let listed = self.operator.call::<ListPools>(ListPoolsRequest {}).await;
-        let pools = listed.ok_or("nobody tells of pools")?.pools;
+        let pools = listed.ok_or("cannot list the pools")?.pools;
         let powered = self.market.powered();
-        let mut rented: BTreeMap<String, u32> = BTreeMap::new();
+        let mut in_cloud: BTreeMap<String, u32> = BTreeMap::new();
         let mut silent = 0;
         for (machine, pool) in self.market.live() {
-            *rented.entry(pool).or_default() += 1;
+            *in_cloud.entry(pool).or_default() += 1;
             silent += u32::from(!powered.contains(&machine));
         }
         let mut missing: Vec<String> = pools
             .iter()
-            .filter_map(|pool| unsettled(pool, rented.get(&pool.name).copied().unwrap_or(0)))
+            .filter_map(|pool| unsettled(pool, in_cloud.get(&pool.name).copied().unwrap_or(0)))
             .collect();
         if silent > 0 {
-            missing.push(format!("{silent} machines are without their agent"));
+            missing.push(format!("{silent} instances have no running agent"));
         }
         if pools.len() != MAXIMA.len() {
-            missing.push(format!("{} pools of {}", pools.len(), MAXIMA.len()));
+            missing.push(format!("found {} of {} pools", pools.len(), MAXIMA.len()));
         }
         if missing.is_empty() { Ok(()) } else { Err(missing.join("; ")) }
     }
 }
 
-/// In which way a pool is not at its target.
-fn unsettled(pool: &PoolInfo, rented: u32) -> Option<String> {
+/// Describes how a pool differs from its target, or returns `None` if it matches.
+fn unsettled(pool: &PoolInfo, in_cloud: u32) -> Option<String> {
     let PoolInfo { name, target, size, running, occupancy, healthy_nodes, .. } = pool;
-    let sizes = [*size, *running, *occupancy, *healthy_nodes, rented];
+    let sizes = [*size, *running, *occupancy, *healthy_nodes, in_cloud];
     sizes.iter().any(|size| size != target).then(|| {
         format!(
-            "{name}: target {target}, size {size}, running {running}, occupancy {occupancy}, healthy \
-             {healthy_nodes}, rented {rented}"
+            "{name}: target {target}, size {size}, running {running}, occupancy {occupancy}, \
+             healthy {healthy_nodes}, in the cloud {in_cloud}"
         )
     })
 }

@@ -1,9 +1,17 @@
-/// Seeds whose run found a bug once, each with what it was. They are run before any others.
+/// Seeds that once found a bug, with a description of each bug. They run first in every batch.
 pub const REGRESSIONS: [(u64, &str); 6] = [
-    (54, "an order beyond the target, after a replacement was refused for a quarantined GPU"),
-    (182, "a machine that was drained for a verdict stayed after a good report"),
-    (277, "a replacement was bought for a machine that had just failed"),
-    (1178, "a machine with a verdict stayed drained when its pool wanted it again"),
-    (1381, "an order beyond the target, planned before a replaced machine was kept after all"),
-    (4193, "a replacement for one machine too many was bought and given back for ever"),
+    (
+        54,
+        "an instance was requested beyond the target after a replacement was rejected for a \
+         quarantined GPU",
+    ),
+    (182, "an instance drained for an unhealthy verdict was kept after a healthy report"),
+    (277, "a replacement was launched for an instance that had just failed"),
+    (1178, "an instance with an unhealthy verdict stayed drained when its pool needed it again"),
+    (
+        1381,
+        "an instance was requested beyond the target, based on a plan made before a replacement \
+         was canceled",
+    ),
+    (4193, "a replacement for a surplus instance was launched and terminated in an endless loop"),
 ];

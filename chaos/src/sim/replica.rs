@@ -15,24 +15,25 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    cloud::{Access, CloudModel, now_ms},
+    cloud::{CloudClient, CloudModel, now_ms},
     network::{SimulatedNetwork, address_of, replica_host},
     tasks::OneThread,
     trace::Trace,
 };
 
-/// Where clients and peers are listened for.
+/// The port on which simulated replicas serve clients.
 pub(super) const PORT: u16 = 50051;
 const PEER_PORT: u16 = 50052;
 
-/// So few entries that snapshots are built and sent in every run.
+/// Number of log entries between snapshots, small enough that every run builds and sends them.
 const SNAPSHOT_EVERY: u64 = 80;
 
-/// How long a sync takes where nothing is wrong with the disk.
+/// Latency of a sync on a healthy simulated disk.
 pub(super) const SYNC_TIME: Duration = Duration::from_millis(2);
 
-/// Pools of a fleet of about 20 nodes, with times short enough for a run to see every deadline pass; but records are kept, for
-/// the nodes that clients write send no heartbeats, and would be forgotten before they are counted.
+/// Server settings for a fleet of about 20 nodes, with timeouts short enough to expire during a
+/// run. Records are retained for longer, because the clients' nodes send no heartbeats and would be
+/// removed before the final check.
 const FLEET: &str = "
   heartbeat_interval: 2s
   heartbeat_timeout: 10s
@@ -61,10 +62,10 @@ pools:
     health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 100, replace_per_hour_percent: 10000}
 ";
 
-/// The pools and their maxima.
+/// The maximum size of each pool.
 pub(super) const MAXIMA: [(&str, u32); 2] = [("by-hand", 16), ("busy", 10)];
 
-/// One replica: what survives its crashes, and what it is now.
+/// A simulated replica, including the state that survives its crashes.
 #[derive(Clone)]
 pub(super) struct Replica {
     pub(super) index: usize,
@@ -79,19 +80,19 @@ pub(super) struct Replica {
 
 #[derive(Default)]
 struct State {
-    /// By how much its wall clock is wrong, milliseconds.
+    /// The offset of the replica's wall clock, in milliseconds.
     wall_ms: AtomicI64,
-    /// The highest level of the group that its build knows.
+    /// The highest feature level that the replica's build supports.
     feature_level: AtomicU32,
-    /// A fault that it must not survive was met: its host is to crash.
+    /// Set when the replica hits a fatal error, so that the simulation crashes its host.
     died: AtomicBool,
-    /// Why it stopped by itself.
+    /// The reason why the server stopped unexpectedly, if it did.
     stopped: Mutex<Option<String>>,
     leadership: Mutex<Option<watch::Receiver<Leadership>>>,
 }
 
 impl Replica {
-    /// Replica `index` of `count`, in a directory of its own below `directory`.
+    /// Creates replica `index` of `count`, with its data in a subdirectory of `directory`.
     pub(super) fn new(
         index: usize,
         count: usize,
@@ -117,13 +118,13 @@ impl Replica {
         }
     }
 
-    /// Runs it on the calling host until the host crashes or it stops by itself.
+    /// Runs the replica on the current host until the host crashes or the server stops.
     pub(super) async fn run(self) {
         let stopped = match self.options() {
             Ok(options) => self.serve(options).await,
             Err(error) => error,
         };
-        self.trace.tell(format_args!("{} stops: {stopped}", self.name));
+        self.trace.log(format_args!("{} stopped: {stopped}", self.name));
         *self.state.stopped.lock().unwrap_or_else(PoisonError::into_inner) = Some(stopped);
     }
 
@@ -135,7 +136,7 @@ impl Replica {
         *self.state.leadership.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(server.leadership());
         match server.serve(CancellationToken::new()).await {
-            Ok(()) => "it was told to".to_owned(),
+            Ok(()) => "shutdown was requested".to_owned(),
             Err(error) => error.to_string(),
         }
     }
@@ -152,7 +153,7 @@ impl Replica {
         let config =
             navarch_config::parse(&text, "simulation.yaml").map_err(|error| error.to_string())?;
         let clock = self.clock();
-        let access = Access {
+        let access = CloudClient {
             market: self.market.clone(),
             replica: (self.index, self.name.clone()),
             clock: clock.clone(),
@@ -174,7 +175,7 @@ impl Replica {
         Ok(Options { plugins, host: Some(host), ..Options::new(config) })
     }
 
-    /// Time as this replica has it.
+    /// Returns the replica's clock, including its wall clock offset.
     fn clock(&self) -> Clock {
         let state = Arc::clone(&self.state);
         Clock::with_wall(move || {
@@ -185,43 +186,43 @@ impl Replica {
     fn fatal(&self) -> FatalHook {
         let (state, trace, name) = (Arc::clone(&self.state), self.trace.clone(), self.name.clone());
         FatalHook::new(move |fault| {
-            trace.tell(format_args!("{name} must stop: {fault}"));
+            trace.log(format_args!("{name} must stop: {fault}"));
             state.died.store(true, Ordering::Relaxed);
         })
     }
 
-    /// Its log.
+    /// Returns the in-memory disk that holds the replica's log.
     pub(super) fn disk(&self) -> &MemoryDisk {
         &self.disk
     }
 
-    /// Has its wall clock be wrong by so many milliseconds.
+    /// Sets the offset of the replica's wall clock, in milliseconds.
     pub(super) fn set_wall_ms(&self, wrong_by_ms: i64) {
         self.state.wall_ms.store(wrong_by_ms, Ordering::Relaxed);
     }
 
-    /// Has it run a build that knows no level above `highest`, from its next start on.
+    /// Limits the replica to feature level `highest` from its next start.
     pub(super) fn set_feature_level(&self, highest: u32) {
         self.state.feature_level.store(highest, Ordering::Relaxed);
     }
 
-    /// Whether it met a fault that it must not survive since this was last asked.
+    /// Returns and clears the flag that indicates a fatal error.
     pub(super) fn take_died(&self) -> bool {
         self.state.died.swap(false, Ordering::Relaxed)
     }
 
-    /// Why it stopped by itself since this was last asked.
+    /// Returns and clears the reason for an unexpected stop.
     pub(super) fn take_stopped(&self) -> Option<String> {
         self.state.stopped.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Whether it leads, as it believes.
+    /// Returns whether the replica considers itself the leader.
     pub(super) fn leads(&self) -> bool {
         let leadership = self.state.leadership.lock().unwrap_or_else(PoisonError::into_inner);
         leadership.as_ref().is_some_and(|leadership| leadership.borrow().local)
     }
 
-    /// Its host has crashed: nothing of what it was is left.
+    /// Clears the replica's volatile state after its host has crashed.
     pub(super) fn crashed(&self) {
         *self.state.leadership.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }

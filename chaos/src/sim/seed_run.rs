@@ -13,13 +13,13 @@ use turmoil::{Builder, Sim};
 
 use super::{
     cloud::CloudModel,
+    cluster::{CLIENTS, LATENCY, NODES, SimCluster},
+    fault_filter::FaultFilter,
     group_size::REPLICAS,
-    judge::{Judge, Judgement, address},
-    kept::Kept,
+    judge::{CheckResults, Judge, address},
     network::{SimulatedNetwork, replica_host},
     plan::Plan,
     replica::Replica,
-    stage::{CLIENTS, LATENCY, NODES, Stage},
     tasks::OneThread,
     trace::Trace,
 };
@@ -30,66 +30,66 @@ use crate::{
     report::{Report, millis_of},
 };
 
-/// Simulated time passes in steps of this length; messages that come within one are handled together.
+/// Length of one simulation step. Messages that arrive within a step are handled together.
 const TICK: Duration = Duration::from_millis(4);
-/// The first phase.
+/// Duration of the fault phase.
 const FAULTS: Duration = Duration::from_secs(60);
-/// A run that takes longer, in simulated time, hangs.
+/// Limit on simulated time, after which a run counts as hung.
 const END: Duration = Duration::from_secs(900);
-/// Between two looks after machines that boot.
+/// Interval between checks for instances that have finished booting.
 const TEND_EVERY: Duration = Duration::from_millis(100);
 
-/// A run to be made.
+/// Options for simulating one seed.
 #[derive(Clone, Debug, Default)]
 pub struct SeedOptions {
-    /// It decides everything.
+    /// The seed from which all randomness is derived.
     pub seed: u64,
-    /// The faults of its plan that strike; `None`: all.
-    pub only: Option<Kept>,
-    /// A bug that the replicas have, in a build that can have bugs.
+    /// The faults of the plan to inject, or `None` for all.
+    pub only: Option<FaultFilter>,
+    /// The planted bug to enable, in a build that has planted bugs.
     pub bug: Option<Bug>,
-    /// Tell on standard error what happens.
-    pub tells: bool,
-    /// Where everything that happens is written, a line each.
+    /// Whether to log notable events to stderr.
+    pub verbose: bool,
+    /// The file that receives the full trace, one event per line.
     pub trace: Option<PathBuf>,
 }
 
-/// What a run came to.
+/// The results of simulating one seed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct SeedOutcome {
-    /// Its seed.
+    /// The seed that was simulated.
     pub seed: u64,
-    /// A hash of everything that happened, and of how many events.
+    /// The trace hash and the number of events in the trace.
     pub trace: (String, u64),
-    /// How long it was, in simulated milliseconds.
+    /// The duration of the run, in simulated milliseconds.
     pub simulated_ms: u64,
-    /// Writes and reads that were answered.
+    /// The numbers of successful writes and reads.
     pub calls: (u64, u64),
-    /// Entries of the cloud's ledger.
+    /// The number of entries in the cloud's ledger.
     pub machines: usize,
-    /// Its faults.
+    /// The record of each fault.
     pub faults: Vec<FaultRecord>,
-    /// What was checked.
+    /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
-    /// What must not be; empty: the run passed.
+    /// The violations found. Empty if the run passed.
     pub violations: Vec<String>,
 }
 
-/// Makes one run on the calling thread. It is the same each time only in a process whose chance comes from the seed as
-/// well: see [`Entropy`](super::Entropy).
+/// Simulates one seed on the calling thread. The run is deterministic only if the process's
+/// randomness is seeded too; see [`Entropy`](super::Entropy).
 ///
 /// # Errors
 ///
-/// If it cannot be made: a folder for snapshots, or the simulation itself.
+/// Fails if the snapshot directory cannot be created or the simulation itself fails.
 pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
-    let folder = tempfile::tempdir().map_err(ChaosError::system("make a folder"))?;
+    let folder = tempfile::tempdir().map_err(ChaosError::system("create a temporary directory"))?;
     let plan = Plan::draw(options.seed, FAULTS);
     let plan = match &options.only {
         Some(kept) => plan.only(kept),
         None => plan,
     };
-    let trace = Trace::new(options.tells, options.trace.as_deref())
-        .map_err(ChaosError::system("create the file of the trace"))?;
+    let trace = Trace::new(options.verbose, options.trace.as_deref())
+        .map_err(ChaosError::system("create the trace file"))?;
     let chance = SharedRng::seeded(options.seed ^ 0x5eed);
     let market = CloudModel::new(chance.clone(), trace.clone());
     let replicas: Vec<_> = (0..REPLICAS)
@@ -105,14 +105,14 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
         CLIENTS,
         clients((market.clone(), trace.clone(), chance), healing, Arc::clone(&verdict)),
     );
-    let mut stage = Stage::new(sim, replicas, market, trace.clone());
+    let mut stage = SimCluster::new(sim, replicas, market, trace.clone());
     let simulated = play(&mut stage, &plan, &healed, &verdict)?;
     let judged = verdict.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let judgement = judged.ok_or_else(|| tool("the judge came to no end"))??;
+    let judgement = judged.ok_or_else(|| tool("the final check did not finish"))??;
     Ok(outcome(options.seed, &trace, simulated, (judgement, stage)))
 }
 
-/// A simulation with the hosts of all replicas and of the nodes.
+/// Builds a simulation with one host per replica and one host for all nodes.
 pub(super) fn simulation<'a>(
     seed: u64,
     replicas: &[Replica],
@@ -142,11 +142,11 @@ pub(super) fn simulation<'a>(
     sim
 }
 
-type Verdict = Arc<Mutex<Option<Result<Judgement, ChaosError>>>>;
+type Verdict = Arc<Mutex<Option<Result<CheckResults, ChaosError>>>>;
 
-/// Lets time pass until the judge has judged; answers how much did.
+/// Advances the simulation until the final check completes, and returns the elapsed simulated time.
 fn play(
-    stage: &mut Stage<'_>,
+    stage: &mut SimCluster<'_>,
     plan: &Plan,
     healed: &watch::Sender<bool>,
     verdict: &Verdict,
@@ -156,7 +156,7 @@ fn play(
     loop {
         let now = stage.sim.elapsed();
         while let Some(fault) = faults.next_if(|fault| fault.from <= now) {
-            stage.strike(fault);
+            stage.start_fault(fault);
         }
         if now >= plan.heals && !*healed.borrow() {
             stage.heal_all();
@@ -177,7 +177,7 @@ fn outcome(
     seed: u64,
     trace: &Trace,
     simulated: Duration,
-    (judgement, stage): (Judgement, Stage<'_>),
+    (judgement, stage): (CheckResults, SimCluster<'_>),
 ) -> SeedOutcome {
     let (faults, stopped) = stage.into_findings();
     let mut violations = judgement.violations;
@@ -194,7 +194,7 @@ fn outcome(
     }
 }
 
-/// The host of all nodes: an agent for each machine that runs.
+/// Runs the host that has an agent for each running instance.
 async fn nodes(market: CloudModel, trace: Trace) -> turmoil::Result {
     let clock = Clock::system();
     let options = AgentOptions {
@@ -215,7 +215,7 @@ async fn nodes(market: CloudModel, trace: Trace) -> turmoil::Result {
     }
 }
 
-/// The host of clients and judge.
+/// Runs the host that generates the workload and checks the invariants.
 async fn clients(
     (market, trace, chance): (CloudModel, Trace, SharedRng),
     healed: watch::Receiver<bool>,
@@ -239,7 +239,7 @@ impl Report for SeedOutcome {
         let row = |name: &str, text: String| vec![name.to_owned(), text];
         let (writes, reads) = self.calls;
         let mut rows = vec![
-            row("trace", format!("{} of {} events", self.trace.0, self.trace.1)),
+            row("trace", format!("{} over {} events", self.trace.0, self.trace.1)),
             row(
                 "simulated",
                 format!("{:.1} s", Duration::from_millis(self.simulated_ms).as_secs_f64()),
@@ -251,7 +251,7 @@ impl Report for SeedOutcome {
             let FaultRecord { fault, targets, from_ms, .. } = fault;
             rows.push(row(
                 &format!("fault {number}"),
-                format!("{fault} of {targets:?} at {from_ms} ms"),
+                format!("{fault} on {targets:?} at {from_ms} ms"),
             ));
         }
         for record in &self.invariants {

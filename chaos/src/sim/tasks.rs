@@ -3,12 +3,16 @@ use std::{io, sync::Arc};
 use futures::future::BoxFuture;
 use navarch_host::{Spawner, TaskHandle};
 
-/// Keeps all of a host on its one simulated thread. What would block on a thread is done at once, and takes no time.
+/// A spawner that keeps a host's work on its single simulated thread. Blocking work runs inline and
+/// takes no simulated time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OneThread;
 
 impl Spawner for OneThread {
-    #[allow(clippy::disallowed_methods, reason = "the simulated host's runtime is the calling one")]
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "the current runtime belongs to the simulated host"
+    )]
     fn spawn_boxed(&self, _name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle {
         TaskHandle::from(tokio::spawn(task))
     }

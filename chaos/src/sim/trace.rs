@@ -7,8 +7,8 @@ use std::{
     time::Duration,
 };
 
-/// Everything that happens in a run, as one hash: two runs of a seed that differ anywhere differ here. With a line of
-/// text for each thing that is worth reading, if it is asked for.
+/// A hash of every event in a simulation, used to detect nondeterminism. Can also log the events as
+/// text.
 #[derive(Clone, Default)]
 pub(super) struct Trace(Arc<Mutex<Inner>>);
 
@@ -16,41 +16,42 @@ pub(super) struct Trace(Arc<Mutex<Inner>>);
 struct Inner {
     hasher: blake3::Hasher,
     events: u64,
-    tells: bool,
+    verbose: bool,
     file: Option<BufWriter<File>>,
 }
 
 impl Trace {
-    /// One that also tells on standard error what it is told to [`Trace::tell`], and writes all into `file`.
+    /// Creates a trace that prints [`Trace::log`] events to stderr if `verbose` is set, and writes
+    /// all events to `file`.
     ///
     /// # Errors
     ///
-    /// If the file cannot be created.
-    pub(super) fn new(tells: bool, file: Option<&Path>) -> io::Result<Self> {
+    /// Fails if the file cannot be created.
+    pub(super) fn new(verbose: bool, file: Option<&Path>) -> io::Result<Self> {
         let file = file.map(File::create).transpose()?.map(BufWriter::new);
-        Ok(Self(Arc::new(Mutex::new(Inner { tells, file, ..Inner::default() }))))
+        Ok(Self(Arc::new(Mutex::new(Inner { verbose, file, ..Inner::default() }))))
     }
 
-    /// Notes that something happened; of what is frequent.
+    /// Records a frequent event, which is never printed to stderr.
     pub(super) fn note(&self, what: fmt::Arguments<'_>) {
         self.lock().write(now(), what);
     }
 
-    /// Notes something that a person who reads the run wants to see.
-    pub(super) fn tell(&self, what: fmt::Arguments<'_>) {
-        self.tell_at(now(), what);
+    /// Records a notable event, which is also printed in verbose mode.
+    pub(super) fn log(&self, what: fmt::Arguments<'_>) {
+        self.log_at(now(), what);
     }
 
-    /// The same from outside of all hosts, where nobody but the caller knows the time.
-    pub(super) fn tell_at(&self, at: Duration, what: fmt::Arguments<'_>) {
+    /// Records a notable event at time `at`, for callers outside any simulated host.
+    pub(super) fn log_at(&self, at: Duration, what: fmt::Arguments<'_>) {
         let mut inner = self.lock();
         inner.write(at, what);
-        if inner.tells {
+        if inner.verbose {
             eprintln!("{:>9.3} s  {what}", at.as_secs_f64());
         }
     }
 
-    /// The hash so far, and of how many events.
+    /// Returns the current hash and the number of events.
     pub(super) fn hash(&self) -> (String, u64) {
         let inner = self.lock();
         (inner.hasher.finalize().to_hex()[..16].to_owned(), inner.events)
@@ -66,16 +67,16 @@ impl Inner {
         self.events += 1;
         let at = at.as_micros();
         if let Some(file) = &mut self.file {
-            // The hash is what counts; a full disk shows as a short file.
+            // Only the hash affects the result, so a write error just truncates the file.
             let _ = writeln!(file, "{at} {what}");
         }
         let mut sink = Sink(&mut self.hasher);
-        // A hasher takes everything.
+        // Writing to a hasher cannot fail.
         let _ = fmt::Write::write_fmt(&mut sink, format_args!("{at} {what}\n"));
     }
 }
 
-/// Simulated time since the start.
+/// Returns the simulated time since the start of the run.
 pub(super) fn now() -> Duration {
     turmoil::sim_elapsed().unwrap_or_default()
 }

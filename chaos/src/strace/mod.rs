@@ -1,9 +1,9 @@
-//! What the kernel was asked to make durable, and when, by `strace`.
+//! Uses `strace` to observe when a process syncs its files.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`Tracer`] (`tracer`) | `strace`, attached to a process |
-//! | [`syncs`], [`Sync`] (`syncs`) | the syncs in what it wrote |
+//! | [`Tracer`] (`tracer`) | attaches `strace` to a process |
+//! | [`syncs`], [`Sync`] (`syncs`) | parses the syncs from its output |
 
 mod syncs;
 mod tracer;

@@ -1,24 +1,24 @@
 use std::{collections::HashMap, path::PathBuf};
 
-/// A file that was made durable. `sync_file_range` is none: it leaves the disk's cache and the file's length
-/// as they are.
+/// A successful `fsync` or `fdatasync` call. `sync_file_range` does not count, because it flushes
+/// neither the disk cache nor the file length.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sync {
-    /// The file.
+    /// The path of the synced file.
     pub path: PathBuf,
-    /// When it was asked for, microseconds since the Unix epoch.
+    /// When the call started, in microseconds since the Unix epoch.
     pub begun_us: u64,
-    /// When it was done, microseconds since the Unix epoch.
+    /// When the call returned, in microseconds since the Unix epoch.
     pub ended_us: u64,
 }
 
-/// The calls that make a file durable.
+/// The system calls that make a file durable.
 const CALLS: [&str; 2] = ["fdatasync", "fsync"];
 
-/// The successful syncs in the output of `strace -f -ttt -T -y`.
+/// Parses the successful syncs from the output of `strace -f -ttt -T -y`.
 pub fn syncs(trace: &str) -> Vec<Sync> {
     let mut found = Vec::new();
-    // Calls of each thread that another thread's call was printed amid.
+    // This holds each thread's call whose line was interrupted by another thread's output.
     let mut unfinished: HashMap<&str, (PathBuf, u64)> = HashMap::new();
     for line in trace.lines() {
         let Some((thread, at_us, rest)) = head(line) else { continue };
@@ -39,14 +39,14 @@ pub fn syncs(trace: &str) -> Vec<Sync> {
     found
 }
 
-/// Thread, time and call of a line: `1234  1700000000.123456 fsync(...`.
+/// Splits a line such as `1234 1700000000.123456 fsync(...` into thread, time and call.
 fn head(line: &str) -> Option<(&str, u64, &str)> {
     let (thread, rest) = line.split_once(' ')?;
     let (at, rest) = rest.trim_start().split_once(' ')?;
     Some((thread, micros(at)?, rest))
 }
 
-/// `12.000345` as microseconds.
+/// Parses seconds such as `12.000345` into microseconds.
 fn micros(seconds: &str) -> Option<u64> {
     let (whole, fraction) = seconds.split_once('.')?;
     let whole: u64 = whole.parse().ok()?;
@@ -54,7 +54,7 @@ fn micros(seconds: &str) -> Option<u64> {
     whole.checked_mul(1_000_000)?.checked_add(fraction)
 }
 
-/// The file of `fsync(12</path>) ...`.
+/// Extracts the path from a call such as `fsync(12</path>) ...`.
 fn path_of(rest: &str, call: &str) -> Option<PathBuf> {
     let arguments = rest.strip_prefix(call)?.strip_prefix('(')?;
     let (_, path) = arguments.split_once('<')?;
@@ -66,7 +66,7 @@ fn succeeded(rest: &str) -> bool {
     rest.rsplit_once(") = ").is_some_and(|(_, result)| result.split(' ').next() == Some("0"))
 }
 
-/// The time in `... = 0 <0.000123>`.
+/// Extracts the duration in microseconds from a line that ends like `= 0 <0.000123>`.
 fn took_us(rest: &str) -> Option<u64> {
     let (_, took) = rest.rsplit_once('<')?;
     micros(took.strip_suffix('>')?)
@@ -88,9 +88,8 @@ mod tests {
 11 1700000002.000000 +++ exited with 0 +++
 ";
 
-    /// Without it a failed sync, or one that syncs nothing, could pass for durability.
     #[test]
-    fn only_finished_syncs_count() {
+    fn strace_parser_returns_only_successful_full_syncs() {
         let second = 1_700_000_000_000_000;
         let sync = |path: &str, begun: u64, ended: u64| Sync {
             path: PathBuf::from(path),

@@ -6,27 +6,28 @@ use std::{
 
 use crate::{error::ChaosError, host::Host, proc::Process, wait::until};
 
-/// How long attaching may take, and letting go.
+/// Timeout for `strace` to attach or detach.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// The `strace` program on the path.
+/// Finds the `strace` binary on `PATH`.
 pub fn find_strace() -> Option<PathBuf> {
     let path = env::var_os("PATH")?;
     env::split_paths(&path).map(|folder| folder.join("strace")).find(|path| path.is_file())
 }
 
-/// `strace`, attached to all threads of a process.
+/// An `strace` process attached to all threads of a target process.
 pub struct Tracer {
     process: Process,
     output: PathBuf,
 }
 
 impl Tracer {
-    /// Attaches `program` to process `id`; what it writes goes to `output` and a log beside it.
+    /// Attaches the `strace` binary `program` to process `id`, writing the trace to `output` and a
+    /// log next to it.
     ///
     /// # Errors
     ///
-    /// If it is not allowed to.
+    /// Fails if tracing is not permitted.
     pub async fn attach(
         host: &Host,
         program: &Path,
@@ -42,20 +43,20 @@ impl Tracer {
         let mut process = Process::new("strace", program, arguments, log);
         process.start()?;
         until(host, "attaching strace", LIMIT, || {
-            let said = process.log_tail();
-            let attached = said.contains("attached");
-            std::future::ready(if attached { Ok(()) } else { Err(said) })
+            let log_tail_text = process.log_tail();
+            let attached = log_tail_text.contains("attached");
+            std::future::ready(if attached { Ok(()) } else { Err(log_tail_text) })
         })
         .await?;
         process.check_running()?;
         Ok(Self { process, output: output.to_owned() })
     }
 
-    /// Lets go of the process, and answers what was written.
+    /// Detaches from the process and returns the trace.
     ///
     /// # Errors
     ///
-    /// If it does not let go, or nothing can be read.
+    /// Fails if `strace` does not exit or the trace cannot be read.
     pub async fn detach(mut self, host: &Host) -> Result<String, ChaosError> {
         self.process.terminate(host, LIMIT).await?;
         let read = fs::read_to_string(&self.output);

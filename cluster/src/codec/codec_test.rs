@@ -7,7 +7,7 @@ use prost::Message as _;
 
 use super::*;
 use crate::types::{
-    Carried, Entry, LeaderId, LogId, Membership, Payload, ReplicaInfo, SnapshotMeta,
+    Entry, LeaderId, LogEntryPayload, LogId, Membership, Payload, ReplicaInfo, SnapshotMeta,
     StoredMembership, Vote,
 };
 
@@ -27,14 +27,13 @@ fn membership() -> Membership {
     Membership::new(configs, nodes).unwrap()
 }
 
-/// Without it an entry could come back from disk or from the wire as another one.
 #[test]
-fn every_kind_of_entry_survives_the_round_trip() {
+fn every_log_entry_kind_round_trips() {
     let kinds = [
-        Carried::Blank,
-        Carried::Normal(Payload(Bytes::new())),
-        Carried::Normal(Payload(Bytes::from_static(b"proposal"))),
-        Carried::Membership(membership()),
+        LogEntryPayload::Blank,
+        LogEntryPayload::Normal(Payload(Bytes::new())),
+        LogEntryPayload::Normal(Payload(Bytes::from_static(b"proposal"))),
+        LogEntryPayload::Membership(membership()),
     ];
     for (index, payload) in (0u64..).zip(kinds) {
         let entry = Entry { log_id: log_id(index), payload };
@@ -44,20 +43,19 @@ fn every_kind_of_entry_survives_the_round_trip() {
     }
 }
 
-/// Without it a replica would skip an entry that a newer version wrote, and differ from the others for ever.
+/// Skipping an entry that a newer version wrote would make this replica's state diverge.
 #[test]
-fn an_entry_of_unknown_kind_is_refused() {
+fn log_entry_of_unknown_kind_fails_to_decode() {
     let mut bytes = peer::Entry { index: 9, ..Default::default() }.encode_to_vec();
-    // Field 15, length-delimited, empty: a kind that this version does not know.
+    // These bytes encode an empty, length-delimited field 15, which this version does not define.
     bytes.extend([0x7a, 0x00]);
     let message = peer::Entry::decode(Bytes::from(bytes)).unwrap();
     let error = decode_entry(message).unwrap_err();
     assert!(matches!(error, CodecError::UnknownPayload { index: 9 }));
 }
 
-/// Without it a vote or a snapshot could change its meaning over a restart.
 #[test]
-fn votes_and_snapshot_metadata_survive_the_round_trip() {
+fn votes_and_snapshot_metadata_round_trip() {
     for committed in [false, true] {
         let vote = Vote { leader_id: LeaderId::new(5, 2), committed };
         assert_eq!(decode_vote(&encode_vote(&vote)), vote);
@@ -74,9 +72,8 @@ fn votes_and_snapshot_metadata_survive_the_round_trip() {
     }
 }
 
-/// Without it a damaged membership could name voters that nobody can reach.
 #[test]
-fn a_membership_with_unknown_or_no_voters_is_refused() {
+fn membership_with_unknown_or_no_voters_fails_to_decode() {
     let mut message = encode_membership(&membership());
     message.members.pop();
     assert!(matches!(decode_membership(message).unwrap_err(), CodecError::InvalidMembership(_)));

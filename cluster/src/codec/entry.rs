@@ -2,14 +2,14 @@ use navarch_proto::peer::{self, entry::Payload as Kind};
 use openraft::vote::RaftLeaderId as _;
 
 use super::{CodecError, decode_membership, encode_membership};
-use crate::types::{Carried, Entry, LeaderId, LogId, Payload};
+use crate::types::{Entry, LeaderId, LogEntryPayload, LogId, Payload};
 
-/// The entry as a message; a proposal's bytes are shared, not copied.
+/// Encodes a log entry as a protobuf message without copying the proposal's bytes.
 pub(crate) fn encode_entry(entry: &Entry) -> peer::Entry {
     let kind = match &entry.payload {
-        Carried::Blank => Kind::Blank(peer::Blank {}),
-        Carried::Normal(payload) => Kind::Normal(payload.0.clone()),
-        Carried::Membership(membership) => Kind::Membership(encode_membership(membership)),
+        LogEntryPayload::Blank => Kind::Blank(peer::Blank {}),
+        LogEntryPayload::Normal(payload) => Kind::Normal(payload.0.clone()),
+        LogEntryPayload::Membership(membership) => Kind::Membership(encode_membership(membership)),
     };
     peer::Entry {
         term: entry.log_id.leader_id.term,
@@ -19,13 +19,15 @@ pub(crate) fn encode_entry(entry: &Entry) -> peer::Entry {
     }
 }
 
-/// The message as an entry; a proposal's bytes are shared, not copied.
+/// Decodes a log entry from a protobuf message without copying the proposal's bytes.
 pub(crate) fn decode_entry(message: peer::Entry) -> Result<Entry, CodecError> {
     let index = message.index;
     let payload = match message.payload {
-        Some(Kind::Blank(peer::Blank {})) => Carried::Blank,
-        Some(Kind::Normal(bytes)) => Carried::Normal(Payload(bytes)),
-        Some(Kind::Membership(membership)) => Carried::Membership(decode_membership(membership)?),
+        Some(Kind::Blank(peer::Blank {})) => LogEntryPayload::Blank,
+        Some(Kind::Normal(bytes)) => LogEntryPayload::Normal(Payload(bytes)),
+        Some(Kind::Membership(membership)) => {
+            LogEntryPayload::Membership(decode_membership(membership)?)
+        }
         None => return Err(CodecError::UnknownPayload { index }),
     };
     let log_id = LogId::new(LeaderId::new(message.term, message.leader_id), index);

@@ -1,11 +1,11 @@
-/// Bytes that are no message of ours, or one that lacks what it must have.
+/// An error from decoding a malformed or incomplete protobuf message.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CodecError {
-    /// Not protobuf.
+    /// The bytes are not valid protobuf.
     #[error("malformed protobuf: {0}")]
     Malformed(#[from] prost::DecodeError),
-    /// A field that every writer sets is absent.
-    #[error("{message} lacks {field}")]
+    /// A required field is missing.
+    #[error("{message} is missing the field {field}")]
     Missing {
         /// The message's name.
         message: &'static str,
@@ -14,13 +14,14 @@ pub(crate) enum CodecError {
     },
     /// The payload is absent or of a kind that this version does not know.
     #[error(
-        "entry {index} carries a payload of an unknown kind: a newer version wrote it; start that version"
+        "entry {index} has a payload of an unknown kind: a newer version wrote it; start that \
+         version"
     )]
     UnknownPayload {
         /// The entry's log index.
         index: u64,
     },
-    /// A membership that names a voter without saying who it is, or an empty set of voters.
+    /// The membership has a voter without a member entry, or an empty voter set.
     #[error("invalid membership: {0}")]
     InvalidMembership(String),
 }

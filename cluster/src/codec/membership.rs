@@ -27,7 +27,7 @@ pub(crate) fn encode_membership(membership: &Membership) -> peer::Membership {
 }
 
 pub(crate) fn decode_membership(message: peer::Membership) -> Result<Membership, CodecError> {
-    // What a replica holds before it hears of any group.
+    // A replica has an empty membership until it joins a group.
     if message.voter_sets.is_empty() && message.members.is_empty() {
         return Ok(Membership::default());
     }

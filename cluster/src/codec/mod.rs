@@ -1,13 +1,13 @@
-//! openraft's types as messages of our own, the same on disk and between replicas.
+//! Protobuf encoding of openraft's types, used both on disk and between replicas.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `log_id` | log ids, votes |
-//! | `entry` | entries and groups of them |
-//! | `membership` | replicas, memberships, snapshot metadata |
-//! | `error` | why bytes are refused |
+//! | `log_id` | log IDs and votes |
+//! | `entry` | log entries |
+//! | `membership` | replicas, memberships and snapshot metadata |
+//! | `error` | decoding errors |
 //!
-//! Encoding cannot fail; decoding refuses what is missing or unknown instead of guessing.
+//! Encoding cannot fail. Decoding rejects missing fields and unknown payloads.
 
 mod entry;
 mod error;

@@ -6,24 +6,22 @@ use prost::Message as _;
 use super::{identity::FORMAT_VERSION, *};
 use crate::error::StoreError;
 
-/// Without it a wiped or swapped directory would pass for the one that voted.
 #[test]
-fn the_store_id_is_minted_once_and_outlives_a_reopen() {
+fn store_id_is_generated_once_and_survives_reopen() {
     let directory = tempfile::tempdir().unwrap();
     let first = IdentityFile::open(directory.path(), &Expected::default()).unwrap();
-    let minted = first.get();
-    assert_eq!(minted.cluster_id, None);
+    let generated = first.get();
+    assert_eq!(generated.cluster_id, None);
     first.claim("cluster-a", 2).unwrap();
     first.claim("cluster-a", 2).unwrap();
     let again = IdentityFile::open(directory.path(), &Expected::default()).unwrap().get();
-    assert_eq!(again.store_id, minted.store_id);
+    assert_eq!(again.store_id, generated.store_id);
     assert_eq!(again.cluster_id.as_deref(), Some("cluster-a"));
     assert_eq!(again.replica_id, Some(2));
 }
 
-/// Without it a replica started on another's directory would vote twice under one id, or mix two clusters.
 #[test]
-fn a_directory_of_another_replica_or_cluster_is_refused_by_name() {
+fn directory_of_another_replica_or_cluster_is_rejected_with_both_ids() {
     let directory = tempfile::tempdir().unwrap();
     let identity = IdentityFile::open(directory.path(), &Expected::default()).unwrap();
     identity.claim("cluster-a", 2).unwrap();
@@ -41,9 +39,8 @@ fn a_directory_of_another_replica_or_cluster_is_refused_by_name() {
     IdentityFile::open(directory.path(), &other("cluster-a", 2)).unwrap();
 }
 
-/// Without it a flipped bit in the identity could turn one replica into another.
 #[test]
-fn a_damaged_or_missing_identity_is_refused() {
+fn damaged_or_missing_identity_file_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     IdentityFile::open(directory.path(), &Expected::default()).unwrap();
     let path = directory.path().join("identity");
@@ -61,7 +58,7 @@ fn a_damaged_or_missing_identity_is_refused() {
     assert!(error.to_string().contains("joins as a new replica"));
 }
 
-/// The identity of replica 2 as a program writes it whose format is `format_version`.
+/// Returns the identity file of replica 2 in format `format_version`.
 fn identity_file(format_version: u32) -> Vec<u8> {
     let message = peer::StoreIdentity {
         format_version,
@@ -75,9 +72,8 @@ fn identity_file(format_version: u32) -> Vec<u8> {
     bytes
 }
 
-/// Without it an older program would misread a newer one's files.
 #[test]
-fn a_newer_format_is_refused() {
+fn newer_directory_format_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     fs::write(directory.path().join("identity"), identity_file(FORMAT_VERSION + 1)).unwrap();
     let error = IdentityFile::open(directory.path(), &Expected::default()).unwrap_err();
@@ -88,25 +84,24 @@ fn a_newer_format_is_refused() {
     assert_eq!((found, supported), (FORMAT_VERSION + 1, FORMAT_VERSION));
 }
 
-/// Without it an older program, started again, would take for damage what this one has written since.
+/// The version must be raised, because an older binary would mistake newer records for damage.
 #[test]
-fn the_directory_of_an_older_program_is_marked_and_keeps_its_identity() {
+fn older_directory_format_is_upgraded_and_keeps_its_identity() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("identity");
     let older = identity_file(FORMAT_VERSION - 1);
     fs::write(&path, &older).unwrap();
     let other = Expected { replica_id: Some(3), ..Expected::default() };
     IdentityFile::open(directory.path(), &other).unwrap_err();
-    assert_eq!(fs::read(&path).unwrap(), older, "whoever is refused changes nothing");
+    assert_eq!(fs::read(&path).unwrap(), older, "a failed open must not modify the identity file");
     let found = IdentityFile::open(directory.path(), &Expected::default()).unwrap().get();
     assert_eq!((found.store_id.as_str(), found.replica_id), ("store", Some(2)));
     assert_eq!(fs::read(&path).unwrap(), identity_file(FORMAT_VERSION));
     assert_eq!(IdentityFile::open(directory.path(), &Expected::default()).unwrap().get(), found);
 }
 
-/// Without it two processes would write one log.
 #[test]
-fn a_directory_opens_once() {
+fn directory_lock_is_exclusive_until_dropped() {
     let directory = tempfile::tempdir().unwrap();
     let lock = DirectoryLock::acquire(directory.path()).unwrap();
     let error = DirectoryLock::acquire(directory.path()).unwrap_err();

@@ -7,14 +7,14 @@ use std::{
 use super::private::{create_directories, create_file};
 use crate::error::StoreError;
 
-/// Makes names in `directory` durable.
+/// Syncs `directory`, so that its entries survive a crash.
 pub(crate) fn sync_directory(directory: &Path) -> Result<(), StoreError> {
     File::open(directory)
         .and_then(|file| file.sync_all())
         .map_err(StoreError::io("sync directory", directory))
 }
 
-/// Creates `directory` and what leads to it, durably.
+/// Creates `directory` and its missing parents, and syncs the new entry to disk.
 pub(crate) fn create_directory(directory: &Path) -> Result<(), StoreError> {
     if directory.is_dir() {
         return Ok(());
@@ -27,7 +27,8 @@ pub(crate) fn create_directory(directory: &Path) -> Result<(), StoreError> {
     }
 }
 
-/// Puts `contents` in place of whatever `path` holds: after a crash at any point it is the old or the new.
+/// Atomically replaces `path` with `contents`. After a crash, the file has either its old or its
+/// new contents.
 pub(crate) fn replace_file(path: &Path, contents: &[u8]) -> Result<(), StoreError> {
     let temporary = path.with_extension("new");
     let mut file = create_file(&temporary).map_err(StoreError::io("create", &temporary))?;

@@ -11,16 +11,16 @@ use uuid::Uuid;
 use super::files::replace_file;
 use crate::error::StoreError;
 
-/// The format of everything in a data directory; raised when an older program could not read it. Since 2, records of
-/// the log may be compressed.
+/// The format version of the data directory. It is raised when an older binary could not read the
+/// directory. Version 2 allows compressed log records.
 pub(super) const FORMAT_VERSION: u32 = 2;
 
-/// The first bytes of the file, so that a stray file is told from a damaged one.
+/// The identity file's magic bytes, which distinguish a foreign file from a damaged one.
 pub(super) const MAGIC: &[u8; 8] = b"NAVSTORE";
 const CRC_BYTES: usize = 4;
 
-/// Whose store a directory is. The store id is minted once; cluster and replica are named when the replica is
-/// admitted to a group, and never change afterwards.
+/// The owner of a data directory. The store ID is generated once. The cluster and replica IDs are
+/// set when the replica joins a group and never change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub(crate) store_id: String,
@@ -28,14 +28,14 @@ pub(crate) struct Identity {
     pub(crate) replica_id: Option<u64>,
 }
 
-/// Whom the opener takes itself for, as far as it knows.
+/// The cluster and replica IDs that the caller expects the directory to have, if known.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Expected {
     pub(crate) cluster_id: Option<String>,
     pub(crate) replica_id: Option<u64>,
 }
 
-/// The identity of an open directory, in memory and on disk.
+/// The identity file of an open data directory, with a cached copy.
 #[derive(Debug)]
 pub(crate) struct IdentityFile {
     directory: PathBuf,
@@ -43,14 +43,15 @@ pub(crate) struct IdentityFile {
 }
 
 impl IdentityFile {
-    /// Reads the identity of `directory`, or mints one for an empty directory; synced when this returns. The directory
-    /// of an older program is marked as this one's, so that the older one refuses what it could misread.
+    /// Reads the identity of `directory`, or generates and syncs a new one if the directory is
+    /// empty. An older format version is raised to the current one, so that older binaries reject
+    /// the directory instead of misreading it.
     pub(crate) fn open(directory: &Path, expected: &Expected) -> Result<Self, StoreError> {
         let path = directory.join("identity");
         let (identity, format_version) = match fs::read(&path) {
             Ok(bytes) => decode(directory, &path, &bytes)?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                (mint(directory, &path)?, FORMAT_VERSION)
+                (generate(directory, &path)?, FORMAT_VERSION)
             }
             Err(error) => return Err(StoreError::io("read", path)(error)),
         };
@@ -65,7 +66,8 @@ impl IdentityFile {
         self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Admits this store to a group under an id, durably; safe to repeat, refused for another group or id.
+    /// Durably records this store's cluster and replica IDs. The call is idempotent, and fails if
+    /// different IDs are already recorded.
     pub(crate) fn claim(&self, cluster_id: &str, replica_id: u64) -> Result<(), StoreError> {
         let expected =
             Expected { cluster_id: Some(cluster_id.to_owned()), replica_id: Some(replica_id) };
@@ -84,11 +86,14 @@ impl IdentityFile {
     }
 }
 
-fn mint(directory: &Path, path: &Path) -> Result<Identity, StoreError> {
-    // A log without its identity is not a new store: to take it for one would forget the votes in it.
+fn generate(directory: &Path, path: &Path) -> Result<Identity, StoreError> {
+    // Treating a log without an identity file as a new store would discard its votes.
     for remnant in ["log", "mark"] {
         if directory.join(remnant).exists() {
-            return Err(StoreError::damaged(path, format!("it is missing beside '{remnant}'")));
+            return Err(StoreError::damaged(
+                path,
+                format!("it is missing although '{remnant}' exists"),
+            ));
         }
     }
     let identity =
@@ -129,7 +134,7 @@ pub(super) fn encode(identity: &Identity) -> Vec<u8> {
     bytes
 }
 
-/// The identity, and the format version of the directory.
+/// Decodes an identity file and returns the identity and the directory's format version.
 pub(super) fn decode(
     directory: &Path,
     path: &Path,
@@ -137,14 +142,14 @@ pub(super) fn decode(
 ) -> Result<(Identity, u32), StoreError> {
     let damaged = |what: &str| StoreError::damaged(path, what);
     let (content, crc) =
-        bytes.split_last_chunk::<CRC_BYTES>().ok_or_else(|| damaged("it is cut short"))?;
+        bytes.split_last_chunk::<CRC_BYTES>().ok_or_else(|| damaged("it is truncated"))?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
         return Err(damaged("its checksum does not match"));
     }
     let encoded =
         content.strip_prefix(MAGIC).ok_or_else(|| damaged("it is not an identity file"))?;
     let message = peer::StoreIdentity::decode(encoded)
-        .map_err(|error| damaged(&format!("it does not decode: {error}")))?;
+        .map_err(|error| damaged(&format!("it cannot be decoded: {error}")))?;
     if message.format_version > FORMAT_VERSION {
         return Err(StoreError::NewerFormat {
             directory: directory.to_owned(),

@@ -4,9 +4,8 @@ use navarch_fuzz::Target;
 
 use super::identity::{Identity, MAGIC, decode, encode};
 
-/// Without it an identity file that nobody wrote could end the replica as it starts.
 #[test]
-fn fuzz_identities_are_read_or_refused() {
+fn fuzz_identity_file_decoding_never_panics() {
     let identity = Identity {
         store_id: "store".to_owned(),
         cluster_id: Some("cluster".to_owned()),

@@ -7,7 +7,7 @@ use std::{
 use super::private::FILE_MODE;
 use crate::error::StoreError;
 
-/// Held while this process has a data directory open; the operating system drops it with the process.
+/// An exclusive lock on a data directory. The operating system releases it when the process exits.
 #[derive(Debug)]
 pub(crate) struct DirectoryLock {
     _file: File,

@@ -1,13 +1,13 @@
 //! The data directory of a replica.
 //!
-//! | entry | what it is |
+//! | entry | content |
 //! |---|---|
-//! | `lock` | held while a process has the directory open |
-//! | `identity` | whose it is ([`Identity`]) |
-//! | `log/` | sled |
-//! | `mark` | what the log has acknowledged |
-//! | `level-hold` | whether an operator keeps the group at its level |
-//! | `snapshots/` | files of our own |
+//! | `lock` | locked while a process has the directory open |
+//! | `identity` | the store, cluster and replica IDs ([`Identity`]) |
+//! | `log/` | the sled database |
+//! | `mark` | the checkpoint of acknowledged log writes |
+//! | `level-hold` | whether an operator has pinned the group's feature level |
+//! | `snapshots/` | snapshot files |
 
 mod files;
 mod identity;

@@ -1,4 +1,4 @@
-//! What a replica stores is for its owner alone: the log holds whatever callers send.
+//! Restricts a replica's files to their owner, because the log may contain sensitive requests.
 
 use std::{
     fs::{self, DirBuilder, File, OpenOptions, Permissions},
@@ -9,22 +9,22 @@ use std::{
 
 use crate::error::StoreError;
 
-/// Of files.
+/// The permissions of files in the data directory: read and write for the owner only.
 pub(crate) const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// Creates a file, or empties the one that is there.
+/// Creates or truncates a file. A new file is accessible only to its owner.
 pub(crate) fn create_file(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(true).mode(FILE_MODE).open(path)
 }
 
-/// Creates a directory and what leads to it.
+/// Creates a directory and its missing parents with owner-only permissions.
 pub(super) fn create_directories(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)
 }
 
-/// Takes the files of a directory, and of those in it, from everybody else: an earlier release, or the library that keeps the log,
-/// may have left them open.
+/// Recursively restricts the files in `directory` to their owner. An earlier release or sled may
+/// have created them with wider permissions.
 pub(crate) fn keep_private(directory: &Path) -> Result<(), StoreError> {
     let failed = || StoreError::io("set the permissions of", directory);
     for entry in fs::read_dir(directory).map_err(failed())? {
@@ -44,9 +44,8 @@ pub(crate) fn keep_private(directory: &Path) -> Result<(), StoreError> {
 mod tests {
     use super::*;
 
-    /// Without it any user of the machine could read the fleet's log.
     #[test]
-    fn files_are_for_their_owner() {
+    fn data_files_are_accessible_only_to_their_owner() {
         let directory = tempfile::tempdir().unwrap();
         let inner = directory.path().join("log/deeper");
         create_directories(&inner).unwrap();

@@ -4,46 +4,46 @@ use navarch_proto::peer;
 
 use crate::{config::InitialReplica, context::GroupIdentity, types::ReplicaInfo};
 
-/// This replica, as its configuration and its store have it.
+/// This replica's configuration and store ID, as input to the formation decision.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Own<'a> {
+pub(crate) struct LocalReplica<'a> {
     pub(crate) name: &'a str,
     pub(crate) address: &'a str,
     pub(crate) public_address: &'a str,
     pub(crate) store_id: &'a str,
     pub(crate) bootstrap: bool,
-    /// All initial replicas, this one among them; empty: it waits to be added.
+    /// The initial replicas, including this one. If empty, this replica waits to be added.
     pub(crate) initial_replicas: &'a [InitialReplica],
 }
 
-/// What a configured replica answered, or why it did not.
+/// An initial replica's response to a probe, or the reason why the probe failed.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     pub(crate) replica: InitialReplica,
     pub(crate) answer: Result<peer::HelloResponse, String>,
 }
 
-/// What a replica that belongs to no group does next.
+/// The next action of a replica that has not joined a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// Form the group of these replicas, in the order of their ids.
+    /// Form a group of these replicas, which are listed in ID order.
     Form(Vec<ReplicaInfo>),
-    /// A group's membership names this store: belong to it.
+    /// Join the group whose membership lists this replica's store.
     Join(GroupIdentity),
-    /// Ask again; why.
+    /// Probe again later. The string gives the reason.
     Wait(String),
-    /// Only an operator can help; why, and what to do.
+    /// An operator must intervene. The string gives the reason and the fix.
     Refuse(String),
 }
 
-/// Decides from all answers. It forms a group only if every configured replica has answered, belongs to none,
-/// and agrees on who forms it.
-pub(crate) fn decide(own: &Own<'_>, answers: &[Answer]) -> Decision {
-    let heard: Vec<_> = answers
+/// Chooses the next action from the probe responses. A group is formed only if every initial
+/// replica responded, has no group, and agrees on which replica bootstraps.
+pub(crate) fn decide(own: &LocalReplica<'_>, answers: &[Answer]) -> Decision {
+    let responses: Vec<_> = answers
         .iter()
         .filter_map(|answer| Some((&answer.replica, answer.answer.as_ref().ok()?)))
         .collect();
-    for (_, hello) in heard.iter().filter(|(_, hello)| hello.formed) {
+    for (_, hello) in responses.iter().filter(|(_, hello)| hello.formed) {
         if hello.asker_replica_id != 0 {
             return Decision::Join(GroupIdentity {
                 cluster_id: cluster_of(hello).to_owned(),
@@ -51,30 +51,31 @@ pub(crate) fn decide(own: &Own<'_>, answers: &[Answer]) -> Decision {
             });
         }
     }
-    if let Some((replica, hello)) = heard.iter().find(|(_, hello)| hello.formed) {
+    if let Some((replica, hello)) = responses.iter().find(|(_, hello)| hello.formed) {
         return formed_without_us(own, replica, hello);
     }
     if own.initial_replicas.is_empty() {
-        let why = "cluster.initial_replicas names no others; --bootstrap makes a new group of this replica alone";
+        let why = "cluster.initial_replicas lists no other replicas; use --bootstrap to create a new \
+             single-replica group";
         return Decision::Wait(format!("{}; {why}", waiting(own)));
     }
-    if let Err(decision) = check_former(own, &heard) {
+    if let Err(decision) = check_bootstrapper(own, &responses) {
         return decision;
     }
-    if let Some(silent) = answers.iter().find(|answer| answer.answer.is_err()) {
-        let reason = silent.answer.as_ref().err().map_or("", String::as_str);
+    if let Some(unreachable) = answers.iter().find(|answer| answer.answer.is_err()) {
+        let reason = unreachable.answer.as_ref().err().map_or("", String::as_str);
         return Decision::Wait(format!(
-            "replica {:?} does not answer at {}: {reason}",
-            silent.replica.name, silent.replica.address
+            "replica {:?} is unreachable at {}: {reason}",
+            unreachable.replica.name, unreachable.replica.address
         ));
     }
-    match check_members(own, &heard) {
-        Ok(()) => Decision::Form(members(own, &heard)),
+    match check_members(own, &responses) {
+        Ok(()) => Decision::Form(members(own, &responses)),
         Err(reason) => Decision::Refuse(reason),
     }
 }
 
-fn waiting(own: &Own<'_>) -> String {
+fn waiting(own: &LocalReplica<'_>) -> String {
     format!("waiting to be added: navarch replica add {} {}", own.name, own.address)
 }
 
@@ -89,7 +90,7 @@ fn store_of(hello: &peer::HelloResponse) -> &str {
 }
 
 fn formed_without_us(
-    own: &Own<'_>,
+    own: &LocalReplica<'_>,
     replica: &InitialReplica,
     hello: &peer::HelloResponse,
 ) -> Decision {
@@ -106,21 +107,22 @@ fn formed_without_us(
         )),
         0 => Decision::Wait(format!("{belongs}; {}", waiting(own))),
         id => Decision::Refuse(format!(
-            "{belongs}, where the name {:?} is replica {id} with another store; if its data is lost: navarch replica remove {id}, then navarch replica add {} {}",
+            "{belongs}, where the name {:?} belongs to replica {id} with a different store; if \
+             its data is lost: navarch replica remove {id}, then navarch replica add {} {}",
             own.name, own.name, own.address
         )),
     }
 }
 
-/// Whether this replica is the one that forms the group; else what to do.
-fn check_former(
-    own: &Own<'_>,
-    heard: &[(&InitialReplica, &peer::HelloResponse)],
+/// Returns `Ok` if this replica should form the group, and otherwise the action to take.
+fn check_bootstrapper(
+    own: &LocalReplica<'_>,
+    responses: &[(&InitialReplica, &peer::HelloResponse)],
 ) -> Result<(), Decision> {
-    let bootstrapper = heard.iter().find(|(_, hello)| hello.bootstrap);
+    let bootstrapper = responses.iter().find(|(_, hello)| hello.bootstrap);
     match (own.bootstrap, bootstrapper) {
         (true, Some((replica, _))) => Err(Decision::Refuse(format!(
-            "replica {:?} at {} has bootstrap set too; set it on one replica only",
+            "replica {:?} at {} also has bootstrap set; set it on one replica only",
             replica.name, replica.address
         ))),
         (true, None) => Ok(()),
@@ -132,7 +134,7 @@ fn check_former(
             let first = own.initial_replicas.iter().map(|replica| &*replica.name).min();
             match first {
                 Some(first) if first != own.name => Err(Decision::Wait(format!(
-                    "waiting for {first:?}, the first by name, to form the group"
+                    "waiting for {first:?}, whose name sorts first, to form the group"
                 ))),
                 _ => Ok(()),
             }
@@ -141,28 +143,31 @@ fn check_former(
 }
 
 fn check_members(
-    own: &Own<'_>,
-    heard: &[(&InitialReplica, &peer::HelloResponse)],
+    own: &LocalReplica<'_>,
+    responses: &[(&InitialReplica, &peer::HelloResponse)],
 ) -> Result<(), String> {
     let names: BTreeSet<&str> = own.initial_replicas.iter().map(|replica| &*replica.name).collect();
     let mut stores = BTreeSet::from([own.store_id]);
-    for (replica, hello) in heard {
+    for (replica, hello) in responses {
         if hello.name != replica.name {
             return Err(format!(
-                "the replica at {} calls itself {:?}, the configuration calls it {:?}; correct one of them",
+                "the replica at {} is named {:?}, but the configuration lists it as {:?}; \
+                 correct one of them",
                 replica.address, hello.name, replica.name
             ));
         }
         if !stores.insert(store_of(hello)) {
             return Err(format!(
-                "replica {:?} at {} answers with the store of another replica; correct the addresses",
+                "replica {:?} at {} has the same store id as another replica; correct the \
+                 addresses",
                 replica.name, replica.address
             ));
         }
         let theirs: BTreeSet<&str> = hello.initial_replicas.iter().map(String::as_str).collect();
         if !theirs.is_empty() && theirs != names {
             return Err(format!(
-                "replica {:?} was told to form a group of {theirs:?}, this one of {names:?}; give all replicas the same list",
+                "replica {:?} has the initial replicas {theirs:?}, but this replica has \
+                 {names:?}; give all replicas the same list",
                 replica.name
             ));
         }
@@ -170,15 +175,18 @@ fn check_members(
     Ok(())
 }
 
-/// The initial replicas in the order of their names.
-fn members(own: &Own<'_>, heard: &[(&InitialReplica, &peer::HelloResponse)]) -> Vec<ReplicaInfo> {
+/// Returns the membership entries of the initial replicas, sorted by name.
+fn members(
+    own: &LocalReplica<'_>,
+    responses: &[(&InitialReplica, &peer::HelloResponse)],
+) -> Vec<ReplicaInfo> {
     let mut infos = vec![ReplicaInfo {
         name: own.name.to_owned(),
         address: own.address.to_owned(),
         public_address: own.public_address.to_owned(),
         store_id: own.store_id.to_owned(),
     }];
-    infos.extend(heard.iter().map(|(replica, hello)| ReplicaInfo {
+    infos.extend(responses.iter().map(|(replica, hello)| ReplicaInfo {
         name: replica.name.clone(),
         address: replica.address.clone(),
         public_address: hello.public_address.clone(),

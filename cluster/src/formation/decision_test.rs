@@ -7,8 +7,8 @@ fn list(names: &[&str]) -> Vec<InitialReplica> {
         .collect()
 }
 
-fn own<'a>(name: &'a str, initial_replicas: &'a [InitialReplica]) -> Own<'a> {
-    Own {
+fn own<'a>(name: &'a str, initial_replicas: &'a [InitialReplica]) -> LocalReplica<'a> {
+    LocalReplica {
         name,
         address: "own:7000",
         public_address: "own:5000",
@@ -64,20 +64,19 @@ fn kind(decision: &Decision) -> &'static str {
     }
 }
 
-/// Without it a replica might form a second group beside a formed one, or one of fewer than all replicas.
 #[test]
-fn a_group_is_formed_only_by_the_first_and_only_if_all_answer() {
+fn only_first_replica_forms_group_and_only_if_all_respond() {
     let abc = list(&["a", "b", "c"]);
     let (a, b, c) = (|| Some(hello("a")), || Some(hello("b")), || Some(hello("c")));
     let bootstrap = || changed("b", |hello| hello.bootstrap = true);
     let member = || Some(formed("b"));
     let cases = [
-        ("all answer", "a", [("b", b()), ("c", c())], "form"),
-        ("one is silent", "a", [("b", b()), ("c", None)], "wait"),
-        ("not the first", "b", [("a", a()), ("c", c())], "wait"),
-        ("the first is silent", "b", [("a", None), ("c", c())], "wait"),
-        ("one belongs to a group", "a", [("b", member()), ("c", c())], "wait"),
-        ("another has bootstrap set", "a", [("b", bootstrap()), ("c", c())], "wait"),
+        ("all replicas respond", "a", [("b", b()), ("c", c())], "form"),
+        ("one replica is unreachable", "a", [("b", b()), ("c", None)], "wait"),
+        ("this replica is not first by name", "b", [("a", a()), ("c", c())], "wait"),
+        ("the first replica is unreachable", "b", [("a", None), ("c", c())], "wait"),
+        ("one replica belongs to a group", "a", [("b", member()), ("c", c())], "wait"),
+        ("another replica has bootstrap set", "a", [("b", bootstrap()), ("c", c())], "wait"),
     ];
     for (case, name, others, expected) in cases {
         let decision = decide(&own(name, &abc), &answers(&others));
@@ -89,17 +88,16 @@ fn a_group_is_formed_only_by_the_first_and_only_if_all_answer() {
     }
 }
 
-/// Without it replicas that were told different things would form a group that one of them is not part of.
 #[test]
-fn replicas_that_disagree_do_not_form_a_group() {
+fn replicas_with_conflicting_configuration_do_not_form_a_group() {
     let abc = list(&["a", "b", "c"]);
     let c = || Some(hello("c"));
     let other_list = || changed("b", |hello| hello.initial_replicas = vec!["b".to_owned()]);
     let same_store = || changed("b", |answer| answer.identity = hello("c").identity);
     let cases = [
-        ("a name does not fit its address", [("b", c()), ("c", c())]),
-        ("another list", [("b", other_list()), ("c", c())]),
-        ("one store twice", [("b", same_store()), ("c", c())]),
+        ("a name does not match its address", [("b", c()), ("c", c())]),
+        ("different initial replicas", [("b", other_list()), ("c", c())]),
+        ("duplicate store id", [("b", same_store()), ("c", c())]),
     ];
     for (case, others) in cases {
         let decision = decide(&own("a", &abc), &answers(&others));
@@ -107,9 +105,8 @@ fn replicas_that_disagree_do_not_form_a_group() {
     }
 }
 
-/// Without it a replica could join a group that does not know its store, and vote under another's id.
 #[test]
-fn only_a_group_that_names_this_store_is_joined() {
+fn replica_joins_only_a_group_that_lists_its_store() {
     let abc = list(&["a", "b", "c"]);
     let mut naming = formed("c");
     naming.asker_replica_id = 2;
@@ -121,16 +118,16 @@ fn only_a_group_that_names_this_store_is_joined() {
     lost.asker_name_taken_by = 2;
     let decision = decide(&own("b", &abc), &answers(&[("a", None), ("c", Some(lost))]));
     let Decision::Refuse(reason) = decision else {
-        panic!("a replica that lost its store must not go on by itself: {decision:?}");
+        panic!("a replica that lost its store must not rejoin automatically: {decision:?}");
     };
     assert!(reason.contains("navarch replica remove 2"), "{reason}");
 }
 
-/// Without it `bootstrap`, set by mistake on a replica of a running group, would split it.
+/// Setting `bootstrap` by mistake on a replica of a running group must not split the group.
 #[test]
-fn bootstrap_is_refused_beside_a_group_or_another_bootstrap() {
+fn bootstrap_is_rejected_if_a_group_or_another_bootstrapper_exists() {
     let abc = list(&["a", "b", "c"]);
-    let bootstrap = Own { bootstrap: true, ..own("c", &abc) };
+    let bootstrap = LocalReplica { bootstrap: true, ..own("c", &abc) };
     let free = answers(&[("a", Some(hello("a"))), ("b", Some(hello("b")))]);
     assert!(matches!(decide(&bootstrap, &free), Decision::Form(_)));
     let running = answers(&[("a", Some(formed("a"))), ("b", None)]);
@@ -143,11 +140,13 @@ fn bootstrap_is_refused_beside_a_group_or_another_bootstrap() {
     assert!(matches!(decide(&bootstrap, &silent), Decision::Wait(_)));
 }
 
-/// Without it a fresh replica without a list would sit silent, and nobody would know what it needs.
 #[test]
-fn a_replica_without_a_list_says_how_to_add_it() {
+fn replica_without_initial_replicas_reports_how_to_add_it() {
     let decision = decide(&own("d", &[]), &[]);
-    let Decision::Wait(said) = decision else { panic!("{decision:?}") };
-    assert!(said.starts_with("waiting to be added: navarch replica add d own:7000; "), "{said}");
-    assert!(said.contains("--bootstrap"), "{said}");
+    let Decision::Wait(message) = decision else { panic!("{decision:?}") };
+    assert!(
+        message.starts_with("waiting to be added: navarch replica add d own:7000; "),
+        "{message}"
+    );
+    assert!(message.contains("--bootstrap"), "{message}");
 }

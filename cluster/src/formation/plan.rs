@@ -17,8 +17,8 @@ use crate::{
 
 const FORMAT_VERSION: u32 = 1;
 
-/// The group that one replica has decided to form: its id, and its first membership, which names the stores of
-/// all initial replicas.
+/// The plan for bootstrapping a group: its ID and its initial membership, which lists the store of
+/// every initial replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) cluster_id: String,
@@ -27,7 +27,8 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// A plan of the replica with `store_id`; ids follow the order of `infos`, from 1.
+    /// Creates a plan for the replica with `store_id`. Replica IDs start at 1, in the order of
+    /// `infos`.
     pub(crate) fn new(store_id: String, infos: Vec<ReplicaInfo>) -> Self {
         Self {
             cluster_id: Uuid::new_v4().to_string(),
@@ -36,10 +37,10 @@ impl Plan {
         }
     }
 
-    /// The id of the replica that forms the group.
+    /// Returns the ID of the replica that bootstraps the group.
     pub(crate) fn own_id(&self) -> u64 {
         let own = self.members.iter().find(|(_, info)| info.store_id == self.store_id);
-        // Its maker is always among them.
+        // The replica that created the plan is always a member.
         own.map_or(0, |(&id, _)| id)
     }
 
@@ -51,18 +52,18 @@ impl Plan {
     }
 }
 
-/// Where a plan lies until the log holds it.
+/// The file that holds the bootstrap plan until the initial membership is in the log.
 pub(crate) struct PlanFile {
     path: PathBuf,
 }
 
 impl PlanFile {
-    /// In `data_dir`.
+    /// Returns the plan file in `data_dir`.
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self { path: data_dir.join("formation-plan") }
     }
 
-    /// Writes `plan`, synced when this returns.
+    /// Writes `plan` and syncs it to disk.
     pub(crate) fn write(&self, plan: &Plan) -> Result<(), StartError> {
         let voters: BTreeSet<u64> = plan.members.keys().copied().collect();
         let membership = Membership::new(vec![voters], plan.members.clone())
@@ -79,7 +80,7 @@ impl PlanFile {
         Ok(replace_file(&self.path, &bytes)?)
     }
 
-    /// The plan on disk, if there is one.
+    /// Reads the plan, or returns `None` if the file does not exist.
     pub(crate) fn read(&self) -> Result<Option<Plan>, StartError> {
         let path = &self.path;
         match fs::read(path) {
@@ -89,13 +90,13 @@ impl PlanFile {
         }
     }
 
-    /// Forgets the plan, once the log holds it.
+    /// Deletes the plan file. Call this once the initial membership is in the log.
     pub(crate) fn remove(&self) {
         if let Err(error) = fs::remove_file(&self.path)
             && error.kind() != io::ErrorKind::NotFound
         {
-            // It is not looked at again while the log has its membership.
-            tracing::warn!(path = %self.path.display(), %error, "the formation plan was not removed");
+            // A leftover plan is harmless, because it is not used once the log has a membership.
+            tracing::warn!(path = %self.path.display(), %error, "could not remove the formation plan");
         }
     }
 
@@ -108,17 +109,18 @@ impl PlanFile {
         };
         let (content, crc) = bytes
             .split_last_chunk::<4>()
-            .ok_or_else(|| damaged("the formation plan is cut short"))?;
+            .ok_or_else(|| damaged("the formation plan is truncated"))?;
         if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
             return Err(damaged("the formation plan's checksum does not match"));
         }
         let message = peer::FormationPlan::decode(content)
-            .map_err(|error| damaged(&format!("the formation plan does not decode: {error}")))?;
+            .map_err(|error| damaged(&format!("the formation plan cannot be decoded: {error}")))?;
         if message.format_version > FORMAT_VERSION {
             return Err(StartError::WrongData {
                 path: path.to_owned(),
                 reason: format!(
-                    "the formation plan has format version {}, this program knows up to {FORMAT_VERSION}; start the newer version that wrote it",
+                    "the formation plan has format version {}, but this binary supports up to \
+                     {FORMAT_VERSION}; start the newer version that wrote it",
                     message.format_version
                 ),
             });
@@ -148,9 +150,8 @@ mod tests {
         Plan::new("store-b".to_owned(), vec![info("a"), info("b"), info("c")])
     }
 
-    /// Without it a forming replica that is killed would form a second group, with another id.
     #[test]
-    fn a_plan_survives_its_writer() {
+    fn formation_plan_round_trips_through_its_file() {
         let dir = tempfile::tempdir().unwrap();
         let file = PlanFile::new(dir.path());
         assert_eq!(file.read().unwrap(), None);
@@ -163,9 +164,8 @@ mod tests {
         assert_eq!(file.read().unwrap(), None);
     }
 
-    /// Without it a plan that another version wrote, or the disk, could end the replica as it starts.
     #[test]
-    fn fuzz_plans_are_read_or_refused() {
+    fn fuzz_formation_plan_decoding_never_panics() {
         let dir = tempfile::tempdir().unwrap();
         let file = PlanFile::new(dir.path());
         file.write(&plan()).unwrap();
@@ -179,9 +179,8 @@ mod tests {
         });
     }
 
-    /// Without it a flipped bit could name a store that does not exist, and the group would never form.
     #[test]
-    fn a_damaged_plan_is_refused() {
+    fn damaged_formation_plan_is_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let file = PlanFile::new(dir.path());
         file.write(&plan()).unwrap();

@@ -4,30 +4,31 @@ use navarch_proto::peer;
 
 use crate::replica_id::ReplicaId;
 
-/// The release whose replicas tell nothing of their build. It knows level 0 alone.
-const SILENT_RELEASE: &str = "0.1.0";
+/// The release assumed for a replica that reports no build. It supports only feature level 0.
+const UNREPORTED_RELEASE: &str = "0.1.0";
 
-/// The build that a replica runs.
+/// The version and supported feature levels of a replica's binary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Build {
-    /// Its version.
+    /// The release version.
     pub version: String,
-    /// The lowest level of the group that it can carry out.
+    /// The lowest feature level that the build supports.
     pub lowest_level: u32,
-    /// The highest level of the group that it can carry out.
+    /// The highest feature level that the build supports.
     pub highest_level: u32,
-    /// Since when the replica runs it, milliseconds since the Unix epoch; 0: its store was never opened by another one.
+    /// When the replica started running this build, in milliseconds since the Unix epoch. It is 0
+    /// if the store was created by this start.
     pub since_ms: u64,
 }
 
-/// The build of one replica of the group, or why it is not known.
+/// The result of querying one replica for its build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaBuild {
-    /// The replica.
+    /// The replica's ID.
     pub id: ReplicaId,
-    /// Its name.
+    /// The replica's name.
     pub name: String,
-    /// What it answered.
+    /// The reported build, or the reason why the query failed.
     pub build: Result<Build, String>,
 }
 
@@ -51,6 +52,6 @@ pub(crate) fn decode_build(build: Option<peer::Build>) -> Build {
         Some(peer::Build { version, lowest_level, highest_level, since_ms }) => {
             Build { version, lowest_level, highest_level, since_ms }
         }
-        None => Build { version: SILENT_RELEASE.to_owned(), ..Build::default() },
+        None => Build { version: UNREPORTED_RELEASE.to_owned(), ..Build::default() },
     }
 }

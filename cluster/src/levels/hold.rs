@@ -1,13 +1,13 @@
 use navarch_proto::peer;
 
-/// Whether an operator keeps the group at its level.
+/// An operator's hold, which pins the group at its current feature level.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LevelHold {
-    /// The level is not raised.
+    /// Whether the hold is active, which prevents raising the feature level.
     pub held: bool,
-    /// The operator's reason.
+    /// The reason that the operator gave.
     pub reason: String,
-    /// When it was said, milliseconds since the Unix epoch; 0: never.
+    /// When the hold was last changed, in milliseconds since the Unix epoch, or 0 if never.
     pub changed_ms: u64,
 }
 

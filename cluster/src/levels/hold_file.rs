@@ -9,15 +9,15 @@ use prost::Message as _;
 
 use crate::{directory::replace_file, error::StoreError};
 
-/// An operator's hold on the level of the group. It lies in the data directory and not in the log, since builds that do
-/// not know levels must be able to read the log.
+/// The persisted feature level hold. It is stored in a file instead of the Raft log, because builds
+/// that predate feature levels must be able to read the log.
 pub(super) struct HoldFile {
     path: PathBuf,
     hold: Mutex<LevelHold>,
 }
 
 impl HoldFile {
-    /// Reads the hold in `directory`. A file that cannot be read may be a hold, so it counts as one.
+    /// Reads the hold from `directory`. An unreadable file is treated as an active hold.
     pub(super) fn open(directory: &Path) -> Self {
         let path = directory.join("level-hold");
         let hold = match fs::read(&path) {
@@ -26,7 +26,7 @@ impl HoldFile {
             Err(error) => Err(error.to_string()),
         };
         let hold = hold.unwrap_or_else(|error| {
-            tracing::error!(path = %path.display(), error, "the hold on the group's level cannot be read");
+            tracing::error!(path = %path.display(), error, "cannot read the feature level hold");
             let reason = format!("{} cannot be read: {error}", path.display());
             LevelHold { held: true, reason, ..LevelHold::default() }
         });
@@ -37,14 +37,15 @@ impl HoldFile {
         self.hold.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Keeps `told` if it is newer than what is known. Of two that were set at once the one that holds counts.
-    pub(super) fn learn(&self, told: &LevelHold) -> Result<(), StoreError> {
+    /// Stores `reported` if it is newer than the current hold. On a revision tie, an active hold
+    /// wins.
+    pub(super) fn learn(&self, reported: &LevelHold) -> Result<(), StoreError> {
         let mut hold = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
-        if (told.revision, told.held) <= (hold.revision, hold.held) {
+        if (reported.revision, reported.held) <= (hold.revision, hold.held) {
             return Ok(());
         }
-        hold.clone_from(told);
-        replace_file(&self.path, &encode(told))
+        hold.clone_from(reported);
+        replace_file(&self.path, &encode(reported))
     }
 }
 
@@ -56,11 +57,11 @@ fn encode(hold: &LevelHold) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Result<LevelHold, String> {
-    let (content, crc) = bytes.split_last_chunk::<4>().ok_or("it is cut short")?;
+    let (content, crc) = bytes.split_last_chunk::<4>().ok_or("it is truncated")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
         return Err("its checksum does not match".to_owned());
     }
-    LevelHold::decode(content).map_err(|error| format!("it does not decode: {error}"))
+    LevelHold::decode(content).map_err(|error| format!("it cannot be decoded: {error}"))
 }
 
 #[cfg(test)]
@@ -71,27 +72,29 @@ mod tests {
         LevelHold { revision, held, ..LevelHold::default() }
     }
 
-    /// Without it a restart, or a replica that was away, could forget the hold, and the group could not go back.
     #[test]
-    fn the_newest_hold_is_kept_on_disk() {
+    fn newest_level_hold_is_persisted() {
         let directory = tempfile::tempdir().unwrap();
         let file = HoldFile::open(directory.path());
         assert_eq!(file.get(), hold(0, false));
-        for (told, expected) in [
+        for (reported, expected) in [
             (hold(2, true), hold(2, true)),
             (hold(1, false), hold(2, true)),
             (hold(2, false), hold(2, true)),
             (hold(3, false), hold(3, false)),
         ] {
-            file.learn(&told).unwrap();
-            assert_eq!(file.get(), expected, "after {told:?}");
-            assert_eq!(HoldFile::open(directory.path()).get(), expected, "read again");
+            file.learn(&reported).unwrap();
+            assert_eq!(file.get(), expected, "after {reported:?}");
+            assert_eq!(
+                HoldFile::open(directory.path()).get(),
+                expected,
+                "after reopening the file"
+            );
         }
     }
 
-    /// Without it a damaged disk would release a hold.
     #[test]
-    fn a_damaged_file_holds() {
+    fn damaged_hold_file_counts_as_active_hold() {
         let directory = tempfile::tempdir().unwrap();
         HoldFile::open(directory.path()).learn(&hold(1, false)).unwrap();
         let path = directory.path().join("level-hold");
@@ -101,6 +104,6 @@ mod tests {
         let read = HoldFile::open(directory.path());
         assert!(read.get().held);
         read.learn(&hold(1, false)).unwrap();
-        assert!(!read.get().held, "an operator can release it");
+        assert!(!read.get().held, "an operator must be able to release the hold");
     }
 }

@@ -1,20 +1,21 @@
-//! Builds of different releases in one group: what each can carry out, and what the group has agreed on.
+//! Feature levels, which let replicas of different releases run in one group.
 //!
-//! The state machine has a level, by whose rules entries count. A build can carry out a range of levels, and tells the
-//! other replicas which. Whoever raises the level asks them first.
+//! The state machine's feature level selects the rules for applying entries. Each build supports a
+//! range of levels and reports it to its peers. The leader queries all replicas before it raises
+//! the level.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `mod` | [`Levels`]: what a replica knows of its own build, of the others', and of the group's level |
-//! | `build` | [`Build`]: what a replica runs, and which levels it can carry out |
-//! | `hold` | [`LevelHold`]: whether an operator keeps the group at its level |
-//! | `ask` | asks all replicas for their builds, and passes a hold on |
-//! | `hold_file` | [`HoldFile`]: an operator's hold, in the data directory |
+//! | `mod` | [`Levels`]: this replica's build, its peers' builds, and the group's level |
+//! | `build` | [`Build`]: a replica's version and supported levels |
+//! | `hold` | [`LevelHold`]: whether an operator has pinned the group's level |
+//! | `query` | queries all replicas for their builds and propagates the hold |
+//! | `hold_file` | [`HoldFile`]: persists the hold in the data directory |
 
-mod ask;
 mod build;
 mod hold;
 mod hold_file;
+mod query;
 
 use std::{
     collections::BTreeMap,
@@ -30,23 +31,23 @@ use navarch_proto::peer;
 use self::hold_file::HoldFile;
 use crate::error::StoreError;
 
-pub(crate) use ask::{ask_builds, hold_level, watch_builds};
 pub use build::{Build, ReplicaBuild};
 pub(crate) use build::{decode_build, encode_build};
 pub use hold::LevelHold;
+pub(crate) use query::{hold_level, query_builds, watch_builds};
 
-/// What a replica knows of levels and builds.
+/// A replica's view of the group's feature level and of each replica's build.
 pub(crate) struct Levels {
     own: Build,
-    /// The level of the state that this replica has applied.
+    /// The feature level of the state that this replica has applied.
     group: Arc<AtomicU32>,
     hold: HoldFile,
-    /// What the other replicas answered last.
+    /// The latest build reported by each peer.
     others: Mutex<BTreeMap<u64, Build>>,
 }
 
 impl Levels {
-    /// Reads what the data directory holds.
+    /// Loads the feature level hold from the data directory.
     pub(crate) fn open(directory: &Path, own: Build) -> Self {
         Self {
             own,
@@ -56,54 +57,55 @@ impl Levels {
         }
     }
 
-    /// The build of this replica.
+    /// Returns this replica's build.
     pub(crate) fn own(&self) -> &Build {
         &self.own
     }
 
-    /// Where the level of the applied state is published.
+    /// Returns the shared cell in which the applier publishes the group's feature level.
     pub(crate) fn group(&self) -> Arc<AtomicU32> {
         Arc::clone(&self.group)
     }
 
-    /// The build of another replica, as it answered last.
+    /// Returns the latest build that replica `id` reported.
     pub(crate) fn of(&self, id: u64) -> Option<Build> {
         self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
     }
 
-    /// What the others answered just now; one that did not keeps what is known of it.
-    fn remember(&self, heard: BTreeMap<u64, Build>) {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).extend(heard);
+    /// Records the builds that peers reported. Unreachable peers keep their previous entry.
+    fn remember(&self, responses: BTreeMap<u64, Build>) {
+        self.others.lock().unwrap_or_else(PoisonError::into_inner).extend(responses);
     }
 
-    /// The hold that this replica knows.
+    /// Returns this replica's copy of the feature level hold.
     pub(crate) fn hold(&self) -> peer::LevelHold {
         self.hold.get()
     }
 
-    /// Takes over a hold that another replica tells of, if it is newer. A disk that cannot keep it is no reason to
-    /// ignore it.
-    pub(crate) fn learn_hold(&self, told: Option<&peer::LevelHold>) {
-        if let Some(Err(error)) = told.map(|told| self.hold.learn(told)) {
-            tracing::warn!(%error, "the hold on the group's level is not kept on this disk");
+    /// Adopts a hold reported by a peer if it is newer. The hold applies even if it cannot be
+    /// saved.
+    pub(crate) fn learn_hold(&self, reported: Option<&peer::LevelHold>) {
+        if let Some(Err(error)) = reported.map(|reported| self.hold.learn(reported)) {
+            tracing::warn!(%error, "could not save the feature level hold to disk");
         }
     }
 
-    /// Sets the hold that all replicas are to take over; synced when this returns.
+    /// Sets a new revision of the hold for all replicas to adopt, and syncs it to disk.
     fn set_hold(&self, hold: LevelHold) -> Result<(), StoreError> {
         let LevelHold { held, reason, changed_ms } = hold;
         let revision = self.hold.get().revision + 1;
         self.hold.learn(&peer::LevelHold { revision, held, reason, changed_ms })
     }
 
-    /// Why a replica with this build cannot work with the group; none: it can.
+    /// Returns why `build` is incompatible with the group's feature level, or `None` if it is
+    /// compatible.
     pub(crate) fn refusal(&self, build: &Build) -> Option<String> {
         let level = self.group.load(Ordering::Relaxed);
         let known = build.lowest_level..=build.highest_level;
         (!known.contains(&level)).then(|| {
             format!(
-                "it runs {build}, which knows the levels {} to {}, and the group is at level {level}; start it with \
-                 the build that the others run",
+                "it runs {build}, which supports feature levels {} to {}, but the group is at \
+                 level {level}; start it with the build that the other replicas run",
                 build.lowest_level, build.highest_level
             )
         })
@@ -114,10 +116,8 @@ impl Levels {
 mod tests {
     use super::*;
 
-    /// Without it a replica of a release that the group has left behind could join, and would stop at the next entry that it
-    /// does not know.
     #[test]
-    fn a_build_below_the_level_of_the_group_is_refused() {
+    fn build_below_group_feature_level_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let levels = Levels::open(directory.path(), Build::default());
         let silent = decode_build(None);

@@ -3,16 +3,17 @@ use std::collections::VecDeque;
 use super::storage::entry_cost;
 use crate::types::Entry;
 
-/// Bytes of log kept in memory for readers: what a busy group writes in about two seconds. A replica that was away
-/// for longer is brought up from the disk. How many entries stay behind a snapshot is up to the purges that
-/// openraft orders.
+/// The size of the entry cache, which is about two seconds of a busy group's writes. A replica that
+/// lags further is served from disk. openraft's purges, not this limit, determine how much log is
+/// retained.
 const CACHE_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// The newest entries of the log, without a gap, so that replication and apply seldom read the disk.
+/// A contiguous cache of the newest log entries, so that replication and apply rarely read the
+/// disk.
 #[derive(Debug)]
 pub(crate) struct EntryCache {
     entries: VecDeque<Entry>,
-    /// The index of the first entry here; where the next goes while there is none.
+    /// The index of the first cached entry, or of the next entry if the cache is empty.
     first: u64,
     bytes: usize,
     bytes_max: usize,
@@ -28,28 +29,28 @@ impl EntryCache {
         self.bytes_max = bytes_max;
     }
 
-    /// The index of the oldest entry here, or of the next one if there is none.
+    /// Returns the index of the oldest cached entry, or of the next entry if the cache is empty.
     pub(super) fn first(&self) -> u64 {
         self.first
     }
 
-    /// The index after the newest entry here.
+    /// Returns the index after the newest cached entry.
     pub(super) fn end(&self) -> u64 {
         self.first + self.entries.len() as u64
     }
 
-    /// Adds the entry that follows; an empty cache begins with it.
+    /// Appends the next entry. An empty cache restarts at that entry's index.
     pub(super) fn push(&mut self, entry: Entry) {
         if self.entries.is_empty() {
             self.first = entry.log_id.index;
         }
-        debug_assert_eq!(entry.log_id.index, self.end(), "the cache has no gaps");
+        debug_assert_eq!(entry.log_id.index, self.end(), "cached entries must be contiguous");
         self.bytes += entry_cost(&entry);
         self.entries.push_back(entry);
     }
 
-    /// Drops the oldest entries until the rest fits, but none from index `keep_from` on: those are not on
-    /// disk yet.
+    /// Evicts the oldest entries until the cache fits its limit. Entries from `keep_from` on are
+    /// kept, because they are not on disk yet.
     pub(super) fn evict(&mut self, keep_from: u64) {
         while self.bytes > self.bytes_max && self.first < keep_from {
             if !self.pop_front() {
@@ -58,13 +59,14 @@ impl EntryCache {
         }
     }
 
-    /// Drops all entries below `first`; the cache then begins there or later.
+    /// Removes all cached entries with an index below `first`.
     pub(super) fn purge(&mut self, first: u64) {
         while self.first < first && self.pop_front() {}
         self.first = self.first.max(first);
     }
 
-    /// Drops all entries from `end` on; an `end` below the cache leaves it empty, to begin there.
+    /// Removes all cached entries from index `end` on. If that empties the cache, it restarts at
+    /// `end`.
     pub(super) fn truncate(&mut self, end: u64) {
         while self.end() > end {
             match self.entries.pop_back() {
@@ -77,7 +79,8 @@ impl EntryCache {
         }
     }
 
-    /// Copies the entries of `from..to` that are here, fewer once they exceed `bytes_max`, but at least one.
+    /// Returns the cached entries in `from..to`, up to `bytes_max` bytes. The first entry is
+    /// included even if it exceeds the limit.
     pub(super) fn read(&self, from: u64, to: u64, bytes_max: usize) -> Vec<Entry> {
         let position = |index: u64| usize::try_from(index - self.first).unwrap_or(usize::MAX);
         let (from, to) = (from.max(self.first), to.min(self.end()));

@@ -1,8 +1,8 @@
-//! What a power cut or bit rot may leave of a log, and what must come of it.
+//! Tests log recovery after power loss and bit rot.
 //!
-//! A run applies random operations, some of them synced. From the files as of the last sync, and as they were
-//! when the power went, images are made of what the disk may hold: everything that was synced, and any part of
-//! the rest.
+//! Each run applies random operations and syncs some of them. The files at the last sync and at the
+//! power loss are combined into possible disk images, which contain all synced data and an
+//! arbitrary part of the rest.
 
 use std::{
     fs,
@@ -21,11 +21,11 @@ use crate::{
 
 #[derive(Clone, Debug)]
 enum Operation {
-    /// Of bytes that compression makes shorter, or of such as it does not.
+    /// Appends entries with compressible or random payloads.
     Append {
         count: u64,
         bytes: usize,
-        dull: bool,
+        compressible: bool,
     },
     Vote,
     TruncateTo {
@@ -40,7 +40,7 @@ enum Operation {
 fn operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         6 => (1..12u64, prop_oneof![4 => 0..200usize, 1 => 200..4_000usize], any::<bool>())
-            .prop_map(|(count, bytes, dull)| Operation::Append { count, bytes, dull }),
+            .prop_map(|(count, bytes, compressible)| Operation::Append { count, bytes, compressible }),
         1 => Just(Operation::Vote),
         1 => (0..8u64).prop_map(|eighths| Operation::TruncateTo { eighths }),
         1 => (0..8u64).prop_map(|eighths| Operation::PurgeTo { eighths }),
@@ -48,7 +48,7 @@ fn operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-/// What a log holds.
+/// The expected contents of the log.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Model {
     entries: Vec<Entry>,
@@ -63,14 +63,14 @@ impl Model {
         self.entries.last().map_or(after_purged, |last| last.log_id.index + 1)
     }
 
-    /// An entry some eighths into the log.
+    /// Returns the entry that is `eighths` eighths of the way through the log.
     fn at(&self, eighths: u64) -> Option<&Entry> {
         let position = self.entries.len() as u64 * eighths / 8;
         self.entries.get(usize::try_from(position).unwrap())
     }
 }
 
-/// A log under test, with every state that it went through since the last sync.
+/// A log under test and all of its states since the last sync.
 struct Run {
     log: SledLog,
     states: Vec<Model>,
@@ -92,8 +92,8 @@ impl Run {
     fn apply(&mut self, operation: &Operation) {
         let mut model = self.now();
         match *operation {
-            Operation::Append { count, bytes, dull } => {
-                let make = if dull { entries } else { noise };
+            Operation::Append { count, bytes, compressible } => {
+                let make = if compressible { entries } else { noise };
                 let added = make(model.term, model.next()..model.next() + count, bytes);
                 self.log.append(&added).unwrap();
                 for entry in added {
@@ -120,7 +120,7 @@ impl Run {
                     return;
                 };
                 self.log.purge(upto).unwrap();
-                self.log.tidy(5).unwrap();
+                self.log.clean_up(5).unwrap();
                 model.purged = Some(upto.index);
                 model.entries.retain(|entry| entry.log_id > upto);
             }
@@ -156,7 +156,8 @@ fn read_all(log: &SledLog) -> Vec<Entry> {
     log.reader().read(range.start, range.end, usize::MAX).unwrap()
 }
 
-/// What `directory` shows must be one of `states`, all of which hold what was synced at least.
+/// Asserts that the log in `directory` matches one of `states`, all of which contain the synced
+/// data.
 fn check(directory: &Path, states: &[Model]) {
     let opened = SledLog::open(directory, "store", small_sled(), None);
     let (mut log, cache) = opened.map_err(|error| error.to_string()).unwrap();
@@ -169,13 +170,13 @@ fn check(directory: &Path, states: &[Model]) {
     });
     assert!(found.is_some(), "{:?} {:?}", state, shown.len());
     assert_eq!(cache.end().max(state.first_index()), state.next_index());
-    // It must be possible to go on from there.
+    // The recovered log must accept new writes.
     let next = state.next_index();
     log.append(&entries(100, next..next + 3, 50)).unwrap();
     log.sync().unwrap();
 }
 
-/// The files as they would be had the power gone: those at the last sync, and those at the end.
+/// A simulated power loss: copies of the files at the last sync and after the last write.
 struct Outage {
     synced: TempDir,
     last: TempDir,
@@ -197,7 +198,7 @@ fn outage(operations: &[Operation]) -> Outage {
     Outage { synced, last, states: run.states }
 }
 
-/// A copy of the synced files whose database is `contents`.
+/// Returns a copy of the synced files with the database replaced by `contents`.
 fn image(outage: &Outage, contents: &[u8]) -> TempDir {
     let directory = tempfile::tempdir().unwrap();
     copy(outage.synced.path(), directory.path());
@@ -205,7 +206,7 @@ fn image(outage: &Outage, contents: &[u8]) -> TempDir {
     directory
 }
 
-/// The bytes that were written since the last sync, from the first to the last that differs.
+/// Returns the synced database, the final database, and the byte range in which they differ.
 fn unsynced(outage: &Outage) -> (Vec<u8>, Vec<u8>, Range<usize>) {
     let synced = fs::read(database(outage.synced.path())).unwrap();
     let last = fs::read(database(outage.last.path())).unwrap();
@@ -215,7 +216,8 @@ fn unsynced(outage: &Outage) -> (Vec<u8>, Vec<u8>, Range<usize>) {
     (synced, last, first..end)
 }
 
-/// New bytes up to the cut; beyond it what was there before, or a filler where something was to be written.
+/// Simulates a write torn at offset `kept`. Later bytes keep their old value, or become `filler`
+/// where they would have changed.
 fn cut_at(synced: &[u8], last: &[u8], kept: usize, filler: Option<u8>) -> Vec<u8> {
     let mut contents = last[..kept].to_vec();
     match filler {
@@ -228,15 +230,14 @@ fn cut_at(synced: &[u8], last: &[u8], kept: usize, filler: Option<u8>) -> Vec<u8
     contents
 }
 
-/// What a disk writes whole or not at all.
+/// The unit of atomic disk writes.
 const SECTOR_BYTES: usize = 512;
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, max_shrink_iters: 60, ..ProptestConfig::default() })]
 
-    /// Without it a power cut could take what was acknowledged, or keep the replica from starting.
     #[test]
-    fn a_log_cut_anywhere_after_the_last_sync_holds_all_that_was_acknowledged(
+    fn log_torn_after_last_sync_keeps_all_acknowledged_writes(
         operations in prop::collection::vec(operation(), 1..40),
         cuts in prop::collection::vec(0.0..=1.0f64, 3),
         filler in prop_oneof![Just(None), Just(Some(0)), Just(Some(0xa5u8))],
@@ -245,16 +246,16 @@ proptest! {
         let (synced, last, span) = unsynced(&outage);
         for cut in cuts {
             #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss,
-                clippy::cast_precision_loss, reason = "a position, roughly")]
+                clippy::cast_precision_loss, reason = "an approximate position is sufficient")]
             let kept = span.start + (span.len() as f64 * cut) as usize;
             let directory = image(&outage, &cut_at(&synced, &last, kept, filler));
             check(directory.path(), &outage.states);
         }
     }
 
-    /// Without it writes that reach the disk in another order than they were made in could do harm.
+    /// A disk may reorder unsynced writes, so any subset of their sectors can be lost.
     #[test]
-    fn a_log_of_which_any_unsynced_sectors_are_lost_holds_all_that_was_acknowledged(
+    fn log_with_lost_unsynced_sectors_keeps_all_acknowledged_writes(
         operations in prop::collection::vec(operation(), 1..40),
         lost in prop::collection::vec(any::<bool>(), 64),
     ) {
@@ -272,9 +273,8 @@ proptest! {
         check(directory.path(), &outage.states);
     }
 
-    /// Without it a bit that rots could silently take entries or a vote that were acknowledged.
     #[test]
-    fn a_bit_flipped_below_the_last_sync_is_refused_or_harmless(
+    fn bit_flip_in_synced_log_is_detected_or_harmless(
         operations in prop::collection::vec(operation(), 1..40),
         positions in prop::collection::vec((0.0..1.0f64, 0..8u8), 6),
     ) {
@@ -285,7 +285,7 @@ proptest! {
         let used = whole.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
         for (fraction, bit) in positions {
             #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss,
-                clippy::cast_precision_loss, reason = "a position, roughly")]
+                clippy::cast_precision_loss, reason = "an approximate position is sufficient")]
             let position = (used as f64 * fraction) as usize;
             let mut contents = whole.clone();
             contents[position] ^= 1 << bit;
@@ -304,9 +304,9 @@ proptest! {
     }
 }
 
-/// Without it the tests above could come to try one form of record alone.
+/// This guards the property tests against exercising only one kind of record.
 #[test]
-fn operations_leave_compressed_records_and_others_of_several_entries_and_of_several_parts() {
+fn random_operations_produce_compressed_plain_and_multipart_records() {
     let mut runner = TestRunner::deterministic();
     let mut seen = [[0; 2]; 2];
     for _ in 0..24 {
@@ -316,19 +316,19 @@ fn operations_leave_compressed_records_and_others_of_several_entries_and_of_seve
         operations.current().iter().for_each(|operation| run.apply(operation));
         for span in run.log.groups.iter().filter(|span| span.first < span.last || span.parts > 1) {
             let value = run.log.records.get(record::key(span.first, 0)).unwrap().unwrap();
-            seen[usize::from(is_packed(&value))][usize::from(span.parts > 1)] += 1;
+            seen[usize::from(is_compressed(&value))][usize::from(span.parts > 1)] += 1;
         }
     }
     assert!(seen.as_flattened().iter().all(|&groups| groups > 10), "{seen:?}");
 }
 
-/// Without it sled's silent repair would pass for a healthy log: it cuts its own at the first bad byte.
+/// sled silently truncates its log at the first bad byte, which must not pass for a healthy log.
 #[test]
-fn a_log_cut_below_the_last_sync_is_refused() {
+fn log_truncated_before_last_sync_fails_to_open() {
     let operations = [
-        Operation::Append { count: 30, bytes: 100, dull: true },
+        Operation::Append { count: 30, bytes: 100, compressible: true },
         Operation::Sync,
-        Operation::Append { count: 1, bytes: 100, dull: false },
+        Operation::Append { count: 1, bytes: 100, compressible: false },
         Operation::Sync,
     ];
     let outage = outage(&operations);
@@ -341,13 +341,12 @@ fn a_log_cut_below_the_last_sync_is_refused() {
     }
 }
 
-/// Without it a mark that was half-written when the power went would keep the replica from starting.
 #[test]
-fn one_bad_slot_of_the_mark_is_survived_and_two_are_not() {
+fn checkpoint_file_tolerates_one_corrupt_slot_but_not_two() {
     let operations = [
-        Operation::Append { count: 30, bytes: 100, dull: true },
+        Operation::Append { count: 30, bytes: 100, compressible: true },
         Operation::Sync,
-        Operation::Append { count: 1, bytes: 100, dull: false },
+        Operation::Append { count: 1, bytes: 100, compressible: false },
         Operation::Sync,
     ];
     let outage = outage(&operations);

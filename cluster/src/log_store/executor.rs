@@ -18,7 +18,7 @@ use crate::{
     types::{Entry, LogId, TypeConfig, Vote},
 };
 
-/// One change of the log.
+/// A write operation on the log.
 pub(super) enum Command {
     Append { entries: Vec<Entry>, done: IOFlushed<TypeConfig> },
     Vote { vote: Vote, done: oneshot::Sender<Result<(), StoreError>> },
@@ -27,11 +27,11 @@ pub(super) enum Command {
     Close { done: Closing },
 }
 
-/// Whoever waits until the engine is closed.
+/// Notifies the caller that is waiting for the storage engine to close.
 pub(super) type Closing = oneshot::Sender<Result<(), StoreError>>;
 
-/// Carries out commands on a storage: a batch of them, one sync, then their answers. After the first fault it
-/// answers nothing but errors.
+/// Executes each batch of commands with one sync and then responds. After the first fault, every
+/// command fails.
 pub(super) struct Executor {
     storage: Box<dyn LogStorage>,
     shared: Arc<Shared>,
@@ -44,8 +44,8 @@ impl Executor {
         Self { storage, shared, host, failed: false }
     }
 
-    /// Carries out `commands` in their order, answers them and empties the list; [`Command::Close`] is left to
-    /// the caller, who owns the engine.
+    /// Executes and drains `commands` in order and sends their responses. A [`Command::Close`] is
+    /// returned to the caller, which owns the engine.
     pub(super) fn run(&mut self, commands: &mut Vec<Command>) -> Option<Closing> {
         let succeeded = self.guarded(|executor| {
             if planted::is(Bug::SkipSync) {
@@ -72,29 +72,29 @@ impl Executor {
         closing
     }
 
-    /// Does one step of work that was put off; true if more is left.
-    pub(super) fn tidy(&mut self, keys_max: usize) -> bool {
+    /// Runs one step of deferred cleanup and returns whether more remains.
+    pub(super) fn clean_up(&mut self, keys_max: usize) -> bool {
         let mut more = false;
         self.guarded(|executor| {
-            more = executor.storage.tidy(keys_max)?;
+            more = executor.storage.clean_up(keys_max)?;
             Ok(())
         }) && more
     }
 
-    /// Nothing more will come: closes the engine and lets go of it. False if something has failed, now or
-    /// before.
+    /// Closes and drops the storage engine. Returns false if this or any earlier operation failed.
     pub(super) fn close(mut self) -> bool {
         self.shared.close();
         self.guarded(|executor| executor.storage.close())
     }
 
-    /// Runs `body` unless something has failed before; a failure is reported once, and is the last.
+    /// Runs `body` unless an earlier operation failed. The first failure is reported and is
+    /// permanent.
     fn guarded(&mut self, body: impl FnOnce(&mut Self) -> Result<(), StoreError>) -> bool {
         if self.failed {
             return false;
         }
         let outcome = catch_unwind(AssertUnwindSafe(|| body(self))).unwrap_or_else(|panic| {
-            let what = format!("a write gave up: {}", panic_text(panic.as_ref()));
+            let what = format!("a write panicked: {}", panic_text(panic.as_ref()));
             Err(StoreError::damaged("the log", what))
         });
         if let Err(fault) = outcome {
@@ -114,8 +114,8 @@ impl Executor {
         }
     }
 
-    /// Tells the storage how far entries are committed; not while the log is to be cut by a command that comes after
-    /// `commands`: what is committed may be entries that follow the cut, and are not there yet.
+    /// Passes the commit index to the storage, unless a truncation is queued after `commands`. The
+    /// commit index could then refer to replacement entries that are not written yet.
     fn note_committed(&mut self, commands: &[Command]) {
         let view = self.shared.view();
         if view.pending_truncations == truncations(commands) {
@@ -125,7 +125,7 @@ impl Executor {
         }
     }
 
-    /// Shows readers what is durable now.
+    /// Publishes the durable state to readers.
     fn publish(&self, commands: &[Command]) {
         let truncations = truncations(commands);
         let durable = self.storage.state();
@@ -138,17 +138,17 @@ impl Executor {
     }
 }
 
-/// How often `commands` cut the log.
+/// Returns the number of truncations in `commands`.
 fn truncations(commands: &[Command]) -> u64 {
     commands.iter().filter(|command| matches!(command, Command::Truncate { .. })).count() as u64
 }
 
-/// Answers a command; hands back whoever waits for the end.
+/// Responds to a command. For a close command, returns its response channel instead.
 fn answer(command: Command, succeeded: bool) -> Option<Closing> {
     let outcome = if succeeded { Ok(()) } else { Err(StoreError::Closed) };
     match command {
         Command::Append { done, .. } => done.io_completed(outcome.map_err(StoreError::into_io)),
-        // A caller that has gone away meanwhile is no failure.
+        // It is not an error if the caller has stopped waiting.
         Command::Vote { done, .. } => drop(done.send(outcome)),
         Command::Close { done } => return Some(done),
         Command::Truncate { .. } | Command::Purge { .. } => {}

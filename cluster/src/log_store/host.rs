@@ -5,22 +5,22 @@ use navarch_host::{Clock, Spawner};
 use super::sync_meter::SyncMeter;
 use crate::fatal::FatalHook;
 
-/// What a store is given by its replica.
+/// The dependencies that a replica passes to its log store.
 #[derive(Clone)]
 pub(crate) struct StoreHost {
-    /// Tells how long syncs take.
+    /// Measures the duration of syncs.
     pub(crate) clock: Clock,
-    /// Starts the storage thread, and threads that read.
+    /// Starts the storage thread and the reader threads.
     pub(crate) spawner: Arc<dyn Spawner>,
-    /// What happens at a fault.
+    /// The handler for fatal storage faults.
     pub(crate) fatal: FatalHook,
-    /// Counts syncs.
+    /// Records the number and duration of syncs.
     pub(crate) syncs: Arc<SyncMeter>,
 }
 
 #[cfg(test)]
 impl StoreHost {
-    /// The system's clock and threads.
+    /// Returns a host that uses the system clock and real threads.
     pub(crate) fn system(fatal: FatalHook) -> Self {
         Self {
             clock: Clock::system(),

@@ -1,3 +1,3 @@
-/// What the body of a record comes to at most, uncompressed: above the limit that sled's largest segments, 16 MiB, would
-/// set.
+/// The maximum uncompressed size of a record body. It exceeds the record limit that sled's largest
+/// segment size, 16 MiB, allows.
 pub(super) const BODY_BYTES_MAX: usize = 256 * 1024;

@@ -14,17 +14,17 @@ use crate::{
     types::{Entry, LogId, Vote},
 };
 
-/// A disk in memory that outlives the log on it, so that a simulation can crash a replica: what was not synced
-/// is lost. Clones share it.
+/// An in-memory disk for simulating crashes. It outlives the log on it and keeps only synced data.
+/// Clones share the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryDisk {
     contents: Arc<Mutex<Contents>>,
-    manner: Arc<Mutex<Manner>>,
+    behavior: Arc<Mutex<DiskBehavior>>,
 }
 
-/// How the disk behaves.
+/// The simulated latency and faults of the disk.
 #[derive(Clone, Copy, Debug, Default)]
-struct Manner {
+struct DiskBehavior {
     sync_time: Duration,
     refuses: Option<io::ErrorKind>,
 }
@@ -36,22 +36,22 @@ struct Contents {
 }
 
 impl MemoryDisk {
-    /// Has each sync take so long from now on; no time at first.
+    /// Sets the duration of each later sync. The default is zero.
     pub fn set_sync_time(&self, sync_time: Duration) {
-        self.manner().sync_time = sync_time;
+        self.behavior().sync_time = sync_time;
     }
 
-    /// Has every sync fail with `refuses` from now on, or work again.
+    /// Makes every later sync fail with the given error kind. `None` clears the fault.
     pub fn refuse_syncs(&self, refuses: Option<io::ErrorKind>) {
-        self.manner().refuses = refuses;
+        self.behavior().refuses = refuses;
     }
 
     pub(super) fn sync_time(&self) -> Duration {
-        self.manner().sync_time
+        self.behavior().sync_time
     }
 
-    fn manner(&self) -> MutexGuard<'_, Manner> {
-        self.manner.lock().unwrap_or_else(PoisonError::into_inner)
+    fn behavior(&self) -> MutexGuard<'_, DiskBehavior> {
+        self.behavior.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Contents> {
@@ -59,7 +59,7 @@ impl MemoryDisk {
     }
 }
 
-/// The log on a [`MemoryDisk`].
+/// A Raft log stored on a [`MemoryDisk`].
 #[derive(Debug)]
 pub(crate) struct MemoryLog {
     disk: MemoryDisk,
@@ -75,7 +75,7 @@ enum Change {
 }
 
 impl MemoryLog {
-    /// Opens the log on `disk` as the last sync left it.
+    /// Opens the log on `disk` in the state of its last sync.
     pub(crate) fn open(disk: MemoryDisk) -> (Self, EntryCache) {
         let contents = disk.lock().clone();
         let mut cache = EntryCache::new(contents.state.first_index());
@@ -133,7 +133,7 @@ impl LogStorage for MemoryLog {
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
-        if let Some(kind) = self.disk.manner().refuses {
+        if let Some(kind) = self.disk.behavior().refuses {
             return Err(StoreError::io("sync", "the log in memory")(kind.into()));
         }
         let mut contents = self.disk.lock();
@@ -150,7 +150,7 @@ impl LogStorage for MemoryLog {
         Ok(())
     }
 
-    fn tidy(&mut self, _keys_max: usize) -> Result<bool, StoreError> {
+    fn clean_up(&mut self, _keys_max: usize) -> Result<bool, StoreError> {
         Ok(false)
     }
 

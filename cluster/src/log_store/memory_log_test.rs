@@ -1,8 +1,7 @@
 use super::{memory_log::MemoryLog, storage::LogStorage as _, test_support::*, *};
 
-/// Without it a simulated crash would lose nothing, and no simulation would ever find a missing sync.
 #[test]
-fn a_crash_loses_what_was_not_synced_and_nothing_else() {
+fn simulated_crash_loses_exactly_the_unsynced_writes() {
     let disk = MemoryDisk::default();
     let (mut log, _) = MemoryLog::open(disk.clone());
     log.save_vote(vote(2)).unwrap();

@@ -1,30 +1,31 @@
-//! The log on disk and in memory, and openraft's view of it.
+//! Raft log storage on disk or in memory, and its openraft adapter.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `storage` | the trait that an engine fulfils: [`LogStorage`] |
-//! | `sled_log`, `sled_open`, `sled_reader`, `sled_engine` | the engine on sled, its checks when it opens |
-//! | `record`, `scan`, `mark` | what sled's records hold, and how lost ones are noticed |
-//! | `packer`, `unpacker` | records compressed, since sled keeps every one of them in memory |
-//! | `limits` | how large a record may be |
-//! | `memory_log` | the engine in memory, for simulation |
-//! | `host`, `sync_meter` | what a store is given; what its syncs cost |
-//! | `submission` | the queue of changes on their way to the log |
-//! | `executor`, `writer` | one batch, one sync, then the answers; the thread that does it |
-//! | `cache`, `shared` | the newest entries in memory |
+//! | `storage` | the storage engine trait: [`LogStorage`] |
+//! | `sled_log`, `sled_open`, `sled_reader`, `sled_engine` | the sled engine and its recovery checks |
+//! | `record`, `scan`, `checkpoint` | the record format and detection of lost records |
+//! | `compressor`, `decompressor` | record compression, because sled keeps all records in memory |
+//! | `limits` | the record size limit |
+//! | `memory_log` | the in-memory engine for simulation |
+//! | `host`, `sync_meter` | a store's dependencies and its sync metrics |
+//! | `submission` | the queue of pending log writes |
+//! | `executor`, `writer` | batched writes with one sync each, and the thread that runs them |
+//! | `cache`, `shared` | the in-memory cache of recent entries |
 //! | `store`, `reader` | openraft's `RaftLogStorage` and `RaftLogReader` |
 //!
-//! Everything that changes the log passes through one queue to one thread, which drains it, writes one batch,
-//! syncs once, and only then answers: nothing is acknowledged before it is durable, and many writers share one
-//! sync.
+//! All writes go through one queue to one thread. The thread drains the queue, writes one batch,
+//! syncs once, and then responds. No write is acknowledged before it is durable, and many writers
+//! share one sync.
 
 mod cache;
+mod checkpoint;
+mod compressor;
+mod decompressor;
 mod executor;
 mod host;
 mod limits;
-mod mark;
 mod memory_log;
-mod packer;
 mod reader;
 mod record;
 mod scan;
@@ -37,7 +38,6 @@ mod storage;
 mod store;
 mod submission;
 mod sync_meter;
-mod unpacker;
 mod writer;
 
 #[cfg(test)]
@@ -68,6 +68,6 @@ pub use sync_meter::LogSyncs;
 pub(crate) use sync_meter::SyncMeter;
 pub(crate) use writer::{start_task, start_writer};
 
-/// Entries kept behind a snapshot, so that a replica that was away for a moment needs no snapshot: openraft's
-/// `max_in_snapshot_log_to_keep`.
+/// The number of log entries retained before a snapshot, so that a briefly offline replica can
+/// catch up without one. This is openraft's `max_in_snapshot_log_to_keep`.
 pub(crate) const ENTRIES_KEPT_BEHIND_SNAPSHOT: u64 = 10_000;

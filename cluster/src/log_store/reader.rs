@@ -12,32 +12,33 @@ use crate::{
     types::{Entry, TypeConfig, Vote},
 };
 
-/// Bytes of entries handed to replication at once; one entry may be larger.
+/// The maximum number of bytes in one replication read. A single entry may exceed it.
 const READ_BYTES_MAX: usize = 1024 * 1024;
-/// How often a read may be overtaken by truncations before it gives up.
-const OVERTAKEN_MAX: u32 = 16;
+/// The maximum number of attempts at a read that concurrent truncations keep invalidating.
+const READ_ATTEMPTS_MAX: u32 = 16;
 
-/// What one look at memory and disk came to.
+/// The result of one attempt to read from the cache and the disk.
 enum ReadAttempt {
-    /// All that was asked for, or as much as there is room for.
+    /// All requested entries, or as many as fit the byte limit.
     Whole(Vec<Entry>),
-    /// As far as the disk was asked for it: what follows has left the memory meanwhile.
+    /// Only the entries from disk, because the following ones were evicted from the cache
+    /// meanwhile.
     Part(Vec<Entry>),
-    /// The log was cut under it.
-    Overtaken,
+    /// The log was truncated or purged during the read.
+    Invalidated,
 }
 
 impl LogStore {
-    /// The entries of `from..to` that the log holds; fewer once they exceed `bytes_max`, or where a limit is given and memory
-    /// was let go of meanwhile, but at least one.
+    /// Returns the log's entries in `from..to`. With a byte limit, the result may be shorter
+    /// because of the limit or a concurrent cache eviction, but includes at least one entry.
     async fn read(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Entry>, StoreError> {
-        for _ in 0..OVERTAKEN_MAX {
+        for _ in 0..READ_ATTEMPTS_MAX {
             let truncations = self.shared.view().truncations;
             let (mut all, mut next) = (Vec::new(), from);
             loop {
-                let look = self.look((next, to), bytes_max, truncations).await?;
-                match look {
-                    // What comes next was purged meanwhile.
+                let attempt = self.try_read((next, to), bytes_max, truncations).await?;
+                match attempt {
+                    // The next entries were purged during the read.
                     ReadAttempt::Whole(entries) | ReadAttempt::Part(entries)
                         if !all.is_empty() && begins_after(&entries, next) =>
                     {
@@ -47,7 +48,7 @@ impl LogStore {
                         all.extend(entries);
                         return Ok(all);
                     }
-                    // Each look gets further, however fast the memory turns over.
+                    // Each attempt makes progress, however fast the cache evicts entries.
                     ReadAttempt::Part(entries) => {
                         let Some(last) = entries.last() else { break };
                         next = last.log_id.index + 1;
@@ -56,15 +57,16 @@ impl LogStore {
                             return Ok(all);
                         }
                     }
-                    ReadAttempt::Overtaken => break,
+                    ReadAttempt::Invalidated => break,
                 }
             }
         }
         Err(StoreError::Closed)
     }
 
-    /// Reads what has left the memory from the disk, and the rest from memory, of a log that was cut so often.
-    async fn look(
+    /// Reads evicted entries from disk and the rest from the cache. The attempt is invalid if the
+    /// log's truncation count differs from `truncations`.
+    async fn try_read(
         &self,
         (from, to): (u64, u64),
         bytes_max: usize,
@@ -73,7 +75,7 @@ impl LogStore {
         let (from, gap_end) = {
             let view = self.shared.view();
             if view.truncations != truncations {
-                return Ok(ReadAttempt::Overtaken);
+                return Ok(ReadAttempt::Invalidated);
             }
             let (from, to) = clamp(&view, from, to);
             if from >= view.cache.first() || from >= to {
@@ -86,10 +88,10 @@ impl LogStore {
         let view = self.shared.view();
         let first = entries.first().map_or(gap_end, |entry| entry.log_id.index);
         let next = first + entries.len() as u64;
-        // Entries may be absent at the beginning of a log that has never been purged: it begins there.
+        // A log that was never purged may legitimately start after `from`.
         let missing = first != from && view.state.purged.is_some();
         if view.truncations != truncations || view.state.first_index() > from || missing {
-            return Ok(ReadAttempt::Overtaken);
+            return Ok(ReadAttempt::Invalidated);
         }
         let (_, to) = clamp(&view, from, to);
         if next == gap_end && next < to && bytes < bytes_max {
@@ -106,7 +108,7 @@ fn begins_after(entries: &[Entry], index: u64) -> bool {
     entries.first().is_some_and(|first| first.log_id.index > index)
 }
 
-/// The part of `from..to` that the log holds.
+/// Clamps `from..to` to the range of entries in the log.
 fn clamp(view: &View, from: u64, to: u64) -> (u64, u64) {
     (from.max(view.state.first_index()), to.min(view.state.next_index()))
 }

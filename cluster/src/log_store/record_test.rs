@@ -1,10 +1,10 @@
 use super::{
-    limits::BODY_BYTES_MAX, packer::Packer, record::*, sled_engine::SledOptions, test_support::*,
-    unpacker::Unpacker,
+    compressor::RecordCompressor, decompressor::RecordDecompressor, limits::BODY_BYTES_MAX,
+    record::*, sled_engine::SledOptions, test_support::*,
 };
 use crate::types::{Entry, LeaderId};
 
-/// How a test makes entries.
+/// A function that generates test entries.
 type Make = fn(u64, std::ops::Range<u64>, usize) -> Vec<Entry>;
 
 fn origin(previous: Option<LeaderId>) -> Origin {
@@ -19,21 +19,21 @@ fn encode(written: &[Entry], origin: Origin) -> Vec<u8> {
     builder.take().unwrap().2
 }
 
-/// The only value of a small group, compressed from `from_bytes` on.
+/// Encodes a small entry group as one record, which is compressed if it has at least `from_bytes`
+/// bytes.
 fn value_of(written: &[Entry], origin: Origin, from_bytes: usize) -> Vec<u8> {
-    let mut packer = Packer::new(from_bytes).unwrap();
-    let mut values = split(&encode(written, origin), 10_000, &mut packer).unwrap();
+    let mut compressor = RecordCompressor::new(from_bytes).unwrap();
+    let mut values = split(&encode(written, origin), 10_000, &mut compressor).unwrap();
     assert_eq!(values.len(), 1);
     values.remove(0)
 }
 
 fn open_one(value: &[u8]) -> Result<Part<'_>, String> {
-    open(0, value, &mut Unpacker::default())
+    open(0, value, &mut RecordDecompressor::default())
 }
 
-/// Without it a group could come back with its entries changed, or under the wrong index.
 #[test]
-fn groups_survive_the_round_trip_in_any_number_of_parts() {
+fn entry_groups_round_trip_in_any_number_of_parts() {
     let cases = [
         (1, 0, 100),
         (7, 30, 10_000),
@@ -42,8 +42,8 @@ fn groups_survive_the_round_trip_in_any_number_of_parts() {
         (1, 9_000, 4_000),
         (1, 4_096, 1),
     ];
-    let mut packer = Packer::new(64).unwrap();
-    let mut unpacker = Unpacker::default();
+    let mut compressor = RecordCompressor::new(64).unwrap();
+    let mut decompressor = RecordDecompressor::default();
     for ((count, bytes, body_max), make) in
         cases.into_iter().flat_map(|case| [(case, entries as Make), (case, noise)])
     {
@@ -55,10 +55,10 @@ fn groups_survive_the_round_trip_in_any_number_of_parts() {
         }
         let (first, taken, encoded) = builder.take().unwrap();
         assert_eq!((first, taken), (5, count));
-        let values = split(&encoded, body_max, &mut packer).unwrap();
+        let values = split(&encoded, body_max, &mut compressor).unwrap();
         let mut joined = Vec::new();
         for (number, value) in (0u16..).zip(&values) {
-            let part = open(number, value, &mut unpacker).unwrap();
+            let part = open(number, value, &mut decompressor).unwrap();
             assert_eq!(usize::from(part.parts), values.len());
             joined.extend_from_slice(&part.body);
         }
@@ -69,17 +69,17 @@ fn groups_survive_the_round_trip_in_any_number_of_parts() {
     }
 }
 
-/// Without it a replica could not read, on a new program, what it wrote with one that did not compress.
 #[test]
-fn a_record_from_before_there_was_compression_is_read() {
+fn record_written_before_compression_existed_is_readable() {
     let old = [
         0x4d, 0xe5, 0xa5, 0xe8, // CRC-32 of the rest
         0x00, 0x00, 0x01, 0x00, // part 0 of 1
         0x2d, 0x00, 0x00, 0x00, // 45 bytes
         0x12, 0x04, 0x08, 0x02, 0x10, 0x01, // written after an entry of term 2, replica 1
-        0x19, 0x0c, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, // and after mark 12
+        0x19, 0x0c, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, // written after checkpoint 12
         0x0a, 0x1c, 0x08, 0x03, 0x10, 0x01, 0x18, 0x05, // entry 5 of term 3, replica 1
-        0x2a, 0x14, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, // 20 bytes
+        0x2a, 0x14, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80,
+        0x80, // payload of 20 bytes
         0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80,
     ];
     let part = open_one(&old).unwrap();
@@ -87,25 +87,23 @@ fn a_record_from_before_there_was_compression_is_read() {
     let group = decode_group(5, part.body.into_owned().into()).unwrap();
     assert_eq!(group.entries, [entry(3, 5, 20)]);
     assert_eq!(group.origin, origin(Some(log_id(2, 0).leader_id)));
-    // Records that are not compressed are still written so.
+    // Uncompressed records keep the same encoding.
     assert_eq!(value_of(&group.entries, group.origin, usize::MAX), old);
 }
 
-/// Without it the log would take as much memory as before, or reading would cost more than is saved.
 #[test]
-fn a_body_is_compressed_if_it_is_large_enough_and_shrinks() {
+fn record_body_is_compressed_only_if_large_and_compressible() {
     let size = |written: &[Entry]| encode(written, origin(None)).len();
-    let dull = entries(3, 5..15, 100);
-    let value = value_of(&dull, origin(None), size(&dull));
-    assert!(is_packed(&value) && value.len() < size(&dull) / 4, "{}", value.len());
-    assert!(!is_packed(&value_of(&dull, origin(None), size(&dull) + 1)));
-    // Beside random payloads, the ids of the entries shrink, but by less than an eighth of the whole.
-    assert!(!is_packed(&value_of(&noise(3, 5..15, 100), origin(None), 64)));
+    let compressible = entries(3, 5..15, 100);
+    let value = value_of(&compressible, origin(None), size(&compressible));
+    assert!(is_compressed(&value) && value.len() < size(&compressible) / 4, "{}", value.len());
+    assert!(!is_compressed(&value_of(&compressible, origin(None), size(&compressible) + 1)));
+    // With random payloads only the entry IDs compress, which saves less than an eighth.
+    assert!(!is_compressed(&value_of(&noise(3, 5..15, 100), origin(None), 64)));
 }
 
-/// Without it a flipped bit in a record could change an acknowledged entry.
 #[test]
-fn every_flipped_bit_in_a_record_is_noticed() {
+fn every_bit_flip_in_a_record_is_detected() {
     for written in [noise(3, 5..6, 80), entries(3, 5..6, 400)] {
         let value = value_of(&written, origin(None), 64);
         for bit in 0..value.len() * 8 {
@@ -114,14 +112,14 @@ fn every_flipped_bit_in_a_record_is_noticed() {
             let error = open_one(&flipped).unwrap_err();
             assert!(error.contains("checksum"), "bit {bit}: {error}");
         }
-        assert!(open(1, &value, &mut Unpacker::default()).is_err());
+        assert!(open(1, &value, &mut RecordDecompressor::default()).is_err());
         assert!(open_one(&value[..7]).is_err());
         assert!(decode_group(6, encode(&written, origin(None)).into()).is_err());
     }
 }
 
-/// A value with a right checksum, whose body says that it is compressed.
-fn packed_value(frame: &[u8]) -> Vec<u8> {
+/// Returns a record with a valid checksum whose body is flagged as compressed.
+fn compressed_value(frame: &[u8]) -> Vec<u8> {
     let mut rest = vec![0, 0, 1, 0];
     rest.extend((u32::try_from(frame.len()).unwrap() | 1 << 31).to_le_bytes());
     rest.extend(frame);
@@ -130,48 +128,46 @@ fn packed_value(frame: &[u8]) -> Vec<u8> {
     value
 }
 
-/// Without it a few bytes that claim to be a gigabyte, or are one, would take a replica's memory.
+/// A small frame that declares or expands to a gigabyte must not exhaust the replica's memory.
 #[test]
-fn a_frame_that_lies_about_its_size_is_refused_within_bounds() {
+fn zstd_frame_with_wrong_or_excessive_size_is_rejected() {
     const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-    // A block that repeats one byte 131,072 times: the last one, and one before others.
+    // Each block repeats one byte 131,072 times. `LAST` is flagged as the final block.
     const LAST: [u8; 4] = [0x03, 0x00, 0x10, b'x'];
     const ANOTHER: [u8; 4] = [0x02, 0x00, 0x10, b'x'];
-    // A header of four bytes of size, and one of a window of 128 KiB and no size.
+    // A frame header declares either a four-byte content size, or a 128 KiB window and no size.
     let sized = |bytes: u32| [&[0xa0][..], &bytes.to_le_bytes()].concat();
     let frame = |header: &[u8], blocks: &[[u8; 4]]| [&MAGIC, header, &blocks.concat()].concat();
-    let honest = packed_value(&frame(&sized(131_072), &[LAST]));
+    let honest = compressed_value(&frame(&sized(131_072), &[LAST]));
     assert_eq!(open_one(&honest).unwrap().body, vec![b'x'; 131_072]);
-    let unsized_frame = |blocks: &[[u8; 4]]| packed_value(&frame(&[0x00, 0x38], blocks));
+    let unsized_frame = |blocks: &[[u8; 4]]| compressed_value(&frame(&[0x00, 0x38], blocks));
     assert_eq!(open_one(&unsized_frame(&[ANOTHER, LAST])).unwrap().body.len(), BODY_BYTES_MAX);
     for (what, value) in [
-        ("less", packed_value(&frame(&sized(10), &[LAST]))),
-        ("more", packed_value(&frame(&sized(200_000), &[LAST]))),
-        ("nothing, and is too large", unsized_frame(&[ANOTHER, ANOTHER, LAST])),
-        ("that it is a frame", packed_value(b"no frame")),
+        ("less", compressed_value(&frame(&sized(10), &[LAST]))),
+        ("more", compressed_value(&frame(&sized(200_000), &[LAST]))),
+        ("no declared size, too large", unsized_frame(&[ANOTHER, ANOTHER, LAST])),
+        ("not a zstd frame", compressed_value(b"no frame")),
     ] {
         let error = open_one(&value).unwrap_err();
         assert!(error.contains("part 0 of a record does not decompress"), "{what}: {error}");
     }
-    // The claim itself is what is wrong: no room was made to try it in.
-    let error = open_one(&packed_value(&frame(&sized(1 << 30), &[LAST]))).unwrap_err();
+    // An excessive declared size is rejected before any buffer is allocated.
+    let error = open_one(&compressed_value(&frame(&sized(1 << 30), &[LAST]))).unwrap_err();
     assert!(error.contains("1073741824") && error.contains("262144"), "{error}");
 }
 
-/// Without it sled's largest segments would bring records that are written and then refused.
 #[test]
-fn the_bound_on_a_body_is_above_every_limit() {
+fn body_size_limit_covers_the_largest_sled_segment() {
     let largest = SledOptions { segment_bytes: 16 * 1024 * 1024, ..SledOptions::default() };
     assert!(largest.record_bytes_max() <= BODY_BYTES_MAX);
-    // What lies above it is written as it is.
+    // A body above the limit is stored uncompressed.
     let above = vec![0; BODY_BYTES_MAX + 1];
-    let values = split(&above, usize::MAX, &mut Packer::new(0).unwrap()).unwrap();
+    let values = split(&above, usize::MAX, &mut RecordCompressor::new(0).unwrap()).unwrap();
     assert_eq!(open_one(&values[0]).unwrap().body, above);
 }
 
-/// Without it sled would not keep records in the order of the log.
 #[test]
-fn keys_sort_as_the_log_does() {
+fn record_keys_sort_in_log_order() {
     let pairs = [(0, 0), (0, 1), (1, 0), (255, 9), (256, 0), (u64::MAX, u16::MAX)];
     let keys: Vec<Key> = pairs.iter().map(|&(index, part)| key(index, part)).collect();
     assert!(keys.is_sorted());

@@ -3,29 +3,29 @@ use std::iter::Peekable;
 use bytes::Bytes;
 use sled::IVec;
 
-use super::{record, unpacker::Unpacker};
+use super::{decompressor::RecordDecompressor, record};
 
-/// Reads groups out of sled in the order of their keys.
+/// Reads entry groups from sled in key order.
 pub(super) struct GroupScan {
     records: Peekable<sled::Iter>,
-    unpacker: Unpacker,
+    decompressor: RecordDecompressor,
 }
 
-/// All records that stand under one first index.
+/// The records of one entry group, which share a first index.
 pub(super) struct ScannedGroup {
     pub(super) first_index: u64,
-    /// How many records there are, whole or not.
+    /// The number of records found, including damaged ones.
     pub(super) keys: u16,
-    /// The group's encoding, or what is wrong with it.
+    /// The encoded group, or a description of its damage.
     pub(super) content: Result<Bytes, String>,
 }
 
 impl GroupScan {
     pub(super) fn new(records: sled::Iter) -> Self {
-        Self { records: records.peekable(), unpacker: Unpacker::default() }
+        Self { records: records.peekable(), decompressor: RecordDecompressor::default() }
     }
 
-    /// The next group; an error if sled cannot read on or holds a key that is none of ours.
+    /// Returns the next entry group. Fails if sled cannot read, or a key has an unknown format.
     pub(super) fn next_group(&mut self) -> Result<Option<ScannedGroup>, ScanError> {
         let Some(first_index) = self.peek_index()? else {
             return Ok(None);
@@ -41,11 +41,11 @@ impl GroupScan {
         Ok(Some(ScannedGroup {
             first_index,
             keys: u16::try_from(values.len()).unwrap_or(u16::MAX),
-            content: join(&values, &mut self.unpacker),
+            content: join(&values, &mut self.decompressor),
         }))
     }
 
-    /// The first index of the group that comes next.
+    /// Returns the first index of the next entry group.
     pub(super) fn peek_index(&mut self) -> Result<Option<u64>, ScanError> {
         match self.records.peek() {
             None => Ok(None),
@@ -58,7 +58,7 @@ impl GroupScan {
     }
 }
 
-/// Why a scan cannot go on.
+/// An error that stops a scan.
 #[derive(Debug)]
 pub(super) enum ScanError {
     Engine(sled::Error),
@@ -71,22 +71,24 @@ impl From<sled::Error> for ScanError {
     }
 }
 
-fn join(values: &[(u16, IVec)], unpacker: &mut Unpacker) -> Result<Bytes, String> {
+fn join(values: &[(u16, IVec)], decompressor: &mut RecordDecompressor) -> Result<Bytes, String> {
     let mut parts = None;
     let mut encoded = Vec::with_capacity(values.iter().map(|(_, value)| value.len()).sum());
     for (expected, (number, value)) in (0u16..).zip(values) {
         if *number != expected {
             return Err(format!("part {expected} of a record is missing"));
         }
-        let part = record::open(*number, value, unpacker)?;
+        let part = record::open(*number, value, decompressor)?;
         parts = Some(part.parts);
         encoded.extend_from_slice(&part.body);
     }
-    // The entries share these bytes for as long as they live.
+    // The decoded entries keep this buffer alive, so spare capacity would be wasted.
     encoded.shrink_to_fit();
     match parts {
         Some(parts) if usize::from(parts) == values.len() => Ok(Bytes::from(encoded)),
-        Some(parts) => Err(format!("{} of {parts} parts of a record are there", values.len())),
+        Some(parts) => {
+            Err(format!("only {} of {parts} parts of a record are present", values.len()))
+        }
         None => Err("a record is empty".to_owned()),
     }
 }

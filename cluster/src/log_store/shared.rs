@@ -8,22 +8,23 @@ use super::{
 };
 use crate::{error::StoreError, types::Entry};
 
-/// What openraft's tasks see of the log: everything accepted, durable or not.
+/// The log state shared with openraft's tasks, including writes that are not durable yet.
 pub(super) struct Shared {
     view: Mutex<View>,
-    /// Absent once the log is closed, so that nothing keeps the engine open.
+    /// The disk reader. It is dropped on close, so that it does not keep the engine open.
     disk: Mutex<Option<Arc<dyn LogRead>>>,
-    /// Starts a thread for each read that must go to the disk; absent where reads do not block.
+    /// Starts a thread for each disk read. It is `None` if reads do not block.
     spawner: Option<Arc<dyn Spawner>>,
 }
 
-/// The log as accepted so far.
+/// The in-memory view of the log, which includes all accepted writes.
 pub(super) struct View {
     pub(super) state: StoredState,
     pub(super) cache: EntryCache,
-    /// Truncations accepted and not yet carried out; while there are any, nothing is evicted.
+    /// The number of truncations accepted but not yet executed. Cache eviction pauses while this is
+    /// nonzero.
     pub(super) pending_truncations: u64,
-    /// Truncations ever accepted.
+    /// The total number of accepted truncations.
     pub(super) truncations: u64,
 }
 
@@ -45,7 +46,7 @@ impl Shared {
         self.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets go of the engine.
+    /// Drops the disk reader, which releases the storage engine.
     pub(super) fn close(&self) {
         *self.disk() = None;
     }
@@ -54,14 +55,14 @@ impl Shared {
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts what `wrap` makes of the disk in its place.
+    /// Replaces the disk reader with the wrapper that `wrap` returns.
     #[cfg(test)]
     pub(super) fn wrap_disk(&self, wrap: impl FnOnce(Arc<dyn LogRead>) -> Arc<dyn LogRead>) {
         let mut disk = self.disk();
         *disk = disk.take().map(wrap);
     }
 
-    /// Reads entries that are no longer in memory, away from the runtime.
+    /// Reads evicted entries from disk without blocking the async runtime.
     pub(super) async fn read_disk(
         &self,
         from: u64,

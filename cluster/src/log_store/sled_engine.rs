@@ -13,32 +13,34 @@ use crate::{
     error::StoreError,
 };
 
-/// sled's unit of writing and reuse, fixed for the life of a store; sled's own limit is 16 MiB.
+/// The sled segment size, which is fixed when a store is created. sled's maximum is 16 MiB.
 const SEGMENT_BYTES: usize = 8 * 1024 * 1024;
-/// sled moves a page of more than a quarter of a segment to a file that it never syncs.
+/// sled moves any page larger than a quarter of a segment to a blob file, which it never syncs.
 const PAGES_PER_SEGMENT: usize = 4;
-/// A leaf splits above 16 records, and may hold up to 20 for a moment after a merge; with room to spare.
+/// An upper bound on records per page. A sled leaf splits above 16 records, but may briefly hold 20
+/// after a merge.
 const RECORDS_PER_PAGE: usize = 24;
-/// Key, record header and sled's own framing, for each record.
+/// The per-record overhead of the key, the record header and sled's framing.
 const RECORD_OVERHEAD_BYTES: usize = 128;
-/// sled's page cache. The log that readers want is kept by our own cache; this one needs little beyond the
-/// pages at the end.
+/// The size of sled's page cache. It needs only the last pages, because the entry cache serves most
+/// reads.
 const CACHE_BYTES: u64 = 16 * 1024 * 1024;
-/// Groups of fewer bytes stay uncompressed: a single small write would save some two hundred bytes for about 5 us,
-/// beside what sled spends on each record anyway.
-const PACK_FROM_BYTES: usize = 512;
+/// The minimum size of an entry group for compression. Compressing a single small write would cost
+/// about 5 us and save about 200 bytes, which is little next to sled's per-record overhead.
+const COMPRESS_FROM_BYTES: usize = 512;
 const REWRITE_CHUNK_BYTES: usize = 1024 * 1024;
-/// A store of this process that was just dropped holds sled's lock until sled's threads have let go of it.
+/// The number of attempts to take sled's file lock. A store that this process just dropped holds
+/// the lock until sled's threads exit.
 const LOCK_ATTEMPTS: u32 = 200;
 const LOCK_PAUSE: Duration = Duration::from_millis(10);
 
-/// How sled is set up.
+/// Tuning options for the sled database.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SledOptions {
     pub(crate) segment_bytes: usize,
     pub(crate) cache_bytes: u64,
-    /// The smallest part of a group that is compressed.
-    pub(crate) pack_from_bytes: usize,
+    /// The minimum size of a record body for compression.
+    pub(crate) compress_from_bytes: usize,
 }
 
 impl Default for SledOptions {
@@ -46,28 +48,28 @@ impl Default for SledOptions {
         Self {
             segment_bytes: SEGMENT_BYTES,
             cache_bytes: CACHE_BYTES,
-            pack_from_bytes: PACK_FROM_BYTES,
+            compress_from_bytes: COMPRESS_FROM_BYTES,
         }
     }
 }
 
 impl SledOptions {
-    /// The largest body of one record, so that no page ever becomes a blob file.
+    /// Returns the maximum size of a record body, chosen so that no page becomes a blob file.
     pub(super) fn record_bytes_max(&self) -> usize {
         self.segment_bytes / PAGES_PER_SEGMENT / RECORDS_PER_PAGE - RECORD_OVERHEAD_BYTES
     }
 }
 
-/// An open sled database that has been brought to the disk, and the file to sync.
+/// An open, fully synced sled database and a handle to its file for later syncs.
 pub(super) struct SledEngine {
     pub(super) database: sled::Db,
     pub(super) file: File,
 }
 
 impl SledEngine {
-    /// Opens or creates sled in `directory`. Unless the store was `closed` in order, what a former process
-    /// left is first written again and synced: after a failed sync the page cache gives back what never
-    /// reached the disk.
+    /// Opens or creates a sled database in `directory`. Unless the store was `closed` cleanly, the
+    /// file is rewritten and synced first, because after a failed sync the page cache can return
+    /// data that never reached the disk.
     pub(super) fn open(
         directory: &Path,
         options: SledOptions,
@@ -82,7 +84,8 @@ impl SledEngine {
             .segment_size(options.segment_bytes)
             .cache_capacity(options.cache_bytes)
             .mode(sled::Mode::HighThroughput)
-            // The background thread syncs late and only logs a failure; every batch is flushed by its writer.
+            // The writer flushes every batch itself, because sled's background flush is late and
+            // only logs failures.
             .flush_every_ms(None);
         let database = open_when_unlocked(directory, &config)?;
         sync_files(directory)?;
@@ -96,7 +99,7 @@ impl SledEngine {
     }
 }
 
-/// sled's errors as ours: what it finds wrong with its files is damage, the rest is a refusal.
+/// Returns a `map_err` closure that classifies a sled error as damage or as a failed operation.
 pub(super) fn engine_error(
     action: &'static str,
     directory: &Path,
@@ -114,18 +117,18 @@ pub(super) fn engine_error(
     }
 }
 
-/// sled panics on some damaged files; here a panic becomes an error.
+/// Runs `body` and converts a panic to an error, because sled panics on some damaged files.
 pub(super) fn without_panic<T>(
     directory: &Path,
     body: impl FnOnce() -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
     catch_unwind(AssertUnwindSafe(body)).unwrap_or_else(|panic| {
-        let what = format!("sled gave up on it: {}", panic_text(panic.as_ref()));
+        let what = format!("sled panicked: {}", panic_text(panic.as_ref()));
         Err(StoreError::damaged(directory, what))
     })
 }
 
-/// What a panic said.
+/// Returns the message of a panic payload.
 pub(super) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no reason given")
@@ -166,7 +169,8 @@ fn rewrite(path: &PathBuf) -> Result<(), StoreError> {
     file.sync_all().map_err(StoreError::io("sync", path))
 }
 
-/// sled leaves its configuration, its recovery snapshot and the names of its files unsynced.
+/// Syncs all files in sled's directory. sled does not sync its configuration, its recovery snapshot
+/// or its directory entries.
 fn sync_files(directory: &Path) -> Result<(), StoreError> {
     let entries = fs::read_dir(directory).map_err(StoreError::io("list", directory))?;
     for entry in entries {

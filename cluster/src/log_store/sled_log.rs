@@ -5,53 +5,55 @@ use std::{
 };
 
 use super::{
-    mark::{Mark, MarkFile},
-    packer::Packer,
+    checkpoint::{CheckpointFile, SyncCheckpoint},
+    compressor::RecordCompressor,
+    decompressor::RecordDecompressor,
     record::{self, GroupBuilder, Origin},
     sled_engine::engine_error,
     sled_reader::SledReader,
     storage::{
         ENTRY_BYTES_MAX, LogRead, LogStorage, StoredState, SyncCall, entry_cost, next_index,
     },
-    unpacker::Unpacker,
 };
 use crate::{
     error::StoreError,
-    types::{Carried, Entry, LeaderId, LogId, Vote},
+    types::{Entry, LeaderId, LogEntryPayload, LogId, Vote},
 };
 
-/// Where the mark lies in its tree.
-pub(super) const MARK_KEY: &[u8] = b"mark";
+/// The key of the checkpoint in the `marks` tree.
+pub(super) const CHECKPOINT_KEY: &[u8] = b"mark";
 
-/// The log in sled. Entries lie in groups, one record each (large entries in several), in the order of their
-/// indexes; after them, in each batch, lies the [`Mark`]. sled recovers a prefix of what was written, so where
-/// a mark is found, everything before it is there too, unless the disk lost it: that the opener checks.
+/// A Raft log stored in sled. Consecutive entries are stored as a group in one record, and a large
+/// entry spans several records. Each batch ends with a [`SyncCheckpoint`]. sled recovers a prefix
+/// of its writes, so all data before a recovered checkpoint is present unless the disk lost it,
+/// which is checked on open.
 pub(crate) struct SledLog {
     pub(super) directory: PathBuf,
-    /// Kept open while the trees are in use.
+    /// The database, which must stay open while its trees are in use.
     pub(super) database: sled::Db,
     pub(super) records: sled::Tree,
     pub(super) marks: sled::Tree,
-    pub(super) mark_file: MarkFile,
+    pub(super) checkpoint_file: CheckpointFile,
     pub(super) sync_call: SyncCall,
     pub(super) record_bytes_max: usize,
-    pub(super) packer: Packer,
-    /// What the next mark will say; `durable` is what the last sync reached.
-    pub(super) mark: Mark,
-    /// Where the entries lie.
+    pub(super) compressor: RecordCompressor,
+    /// The next checkpoint to write. Its `durable` field is the last synced entry.
+    pub(super) checkpoint: SyncCheckpoint,
+    /// The index ranges of the stored entry groups.
     pub(super) groups: VecDeque<GroupSpan>,
-    /// Purged groups whose keys are still there.
+    /// Purged entry groups whose keys have not been deleted yet.
     pub(super) leftovers: VecDeque<GroupSpan>,
     pub(super) builder: GroupBuilder,
-    /// Something was written since the last mark.
-    pub(super) unmarked: bool,
-    /// What is committed has changed since the last mark, which is no reason to write by itself.
-    pub(super) committed_unmarked: bool,
-    /// Something was written since the last sync.
+    /// Whether entries were written since the last checkpoint.
+    pub(super) needs_checkpoint: bool,
+    /// Whether the commit index changed since the last checkpoint. This alone does not trigger a
+    /// write.
+    pub(super) committed_changed: bool,
+    /// Whether anything was written since the last sync.
     pub(super) unsynced: bool,
 }
 
-/// The records of one group.
+/// The index range and record count of one entry group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct GroupSpan {
     pub(super) first: u64,
@@ -64,17 +66,17 @@ impl SledLog {
         &self.directory
     }
 
-    /// What a group that is written now is written after.
+    /// Returns the origin for the next entry group to be written.
     pub(super) fn origin(&self, previous: Option<LeaderId>) -> Origin {
-        Origin { previous, mark_sequence: self.mark.sequence }
+        Origin { previous, mark_sequence: self.checkpoint.sequence }
     }
 
-    /// Writes the entries gathered so far as one group.
+    /// Writes the buffered entries as one group.
     fn write_group(&mut self) -> Result<(), StoreError> {
         let Some((first, count, encoded)) = self.builder.take() else {
             return Ok(());
         };
-        let values = record::split(&encoded, self.record_bytes_max, &mut self.packer).ok_or(
+        let values = record::split(&encoded, self.record_bytes_max, &mut self.compressor).ok_or(
             StoreError::EntryTooLarge {
                 index: first,
                 bytes: encoded.len(),
@@ -90,24 +92,24 @@ impl SledLog {
         }
         let last = first + count - 1;
         self.groups.push_back(GroupSpan { first, last, parts });
-        self.unmarked = true;
+        self.needs_checkpoint = true;
         self.unsynced = true;
         Ok(())
     }
 
-    /// Writes the present mark after everything before it.
-    pub(super) fn write_mark(&mut self) -> Result<(), StoreError> {
-        self.mark.sequence += 1;
+    /// Writes the current checkpoint to sled, after all earlier writes.
+    pub(super) fn write_checkpoint(&mut self) -> Result<(), StoreError> {
+        self.checkpoint.sequence += 1;
         self.marks
-            .insert(MARK_KEY, self.mark.encode())
+            .insert(CHECKPOINT_KEY, self.checkpoint.encode())
             .map_err(engine_error("write to", self.directory()))?;
-        self.unmarked = false;
-        self.committed_unmarked = false;
+        self.needs_checkpoint = false;
+        self.committed_changed = false;
         self.unsynced = true;
         Ok(())
     }
 
-    /// Deletes all records of `span`, the last first, so that a cut never leaves a hole.
+    /// Deletes the records of `span` in reverse order, so that a power loss cannot leave a gap.
     pub(super) fn delete_group(&mut self, span: GroupSpan) -> Result<(), StoreError> {
         for part in (0..span.parts).rev() {
             self.records
@@ -117,12 +119,12 @@ impl SledLog {
         Ok(())
     }
 
-    /// Shortens the last group so that it ends at `last`.
+    /// Truncates the last entry group so that it ends at index `last`.
     fn shorten_last_group(&mut self, last: u64) -> Result<(), StoreError> {
         let Some(span) = self.groups.back().copied().filter(|span| span.last > last) else {
             return Ok(());
         };
-        // Only a group of several entries can be shortened, and such a group is one record.
+        // Only a group of several entries can be truncated, and such a group is always one record.
         let value = self
             .records
             .get(record::key(span.first, 0))
@@ -131,7 +133,7 @@ impl SledLog {
             StoreError::damaged(self.directory(), format!("at entry {}: {what}", span.first))
         };
         let value = value.ok_or_else(|| damaged("it is missing".to_owned()))?;
-        let part = record::open(0, &value, &mut Unpacker::default()).map_err(damaged)?;
+        let part = record::open(0, &value, &mut RecordDecompressor::default()).map_err(damaged)?;
         let encoded = part.body.into_owned().into();
         let group = record::decode_group(span.first, encoded).map_err(damaged)?;
         self.groups.pop_back();
@@ -144,12 +146,12 @@ impl SledLog {
 
 impl LogStorage for SledLog {
     fn state(&self) -> StoredState {
-        self.mark.state.clone()
+        self.checkpoint.state.clone()
     }
 
     fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError> {
         for entry in entries {
-            self.mark.state.check_follows(entry)?;
+            self.checkpoint.state.check_follows(entry)?;
             let cost = entry_cost(entry);
             if cost > ENTRY_BYTES_MAX + size_of::<Entry>() {
                 return Err(StoreError::EntryTooLarge {
@@ -158,14 +160,15 @@ impl LogStorage for SledLog {
                     limit: ENTRY_BYTES_MAX,
                 });
             }
-            // How large the group may grow is known of payloads alone: a group of several entries must stay one record.
-            let alone = matches!(entry.payload, Carried::Membership(_));
+            // A membership entry gets its own group, because its size is not counted and a
+            // multi-entry group must fit one record.
+            let alone = matches!(entry.payload, LogEntryPayload::Membership(_));
             if alone || self.builder.len() + cost > self.record_bytes_max {
                 self.write_group()?;
             }
-            let previous = self.mark.state.last.map(|last| last.leader_id);
+            let previous = self.checkpoint.state.last.map(|last| last.leader_id);
             self.builder.push(entry, self.origin(previous));
-            self.mark.state.last = Some(entry.log_id);
+            self.checkpoint.state.last = Some(entry.log_id);
             if alone {
                 self.write_group()?;
             }
@@ -175,15 +178,16 @@ impl LogStorage for SledLog {
 
     fn truncate_after(&mut self, after: Option<LogId>) -> Result<(), StoreError> {
         self.write_group()?;
-        let last = after.max(self.mark.state.purged);
-        if last >= self.mark.state.last {
+        let last = after.max(self.checkpoint.state.purged);
+        if last >= self.checkpoint.state.last {
             return Ok(());
         }
-        // The mark goes first: whatever part of the deletions survives a cut, it no longer claims them.
-        self.mark.state.last = last;
-        self.mark.durable = self.mark.durable.min(last);
-        self.mark.state.committed = self.mark.state.committed.min(last);
-        self.write_mark()?;
+        // The checkpoint is written first, so that it never covers entries that a crash left partly
+        // deleted.
+        self.checkpoint.state.last = last;
+        self.checkpoint.durable = self.checkpoint.durable.min(last);
+        self.checkpoint.state.committed = self.checkpoint.state.committed.min(last);
+        self.write_checkpoint()?;
         let keep = next_index(last);
         while let Some(span) = self.groups.back().copied().filter(|span| span.first >= keep) {
             self.delete_group(span)?;
@@ -197,7 +201,7 @@ impl LogStorage for SledLog {
 
     fn purge(&mut self, upto: LogId) -> Result<(), StoreError> {
         self.write_group()?;
-        let state = &mut self.mark.state;
+        let state = &mut self.checkpoint.state;
         if state.purged >= Some(upto) {
             return Ok(());
         }
@@ -205,8 +209,8 @@ impl LogStorage for SledLog {
         if next_index(state.last) <= upto.index {
             state.last = Some(upto);
         }
-        self.mark.durable = self.mark.durable.max(Some(upto));
-        self.write_mark()?;
+        self.checkpoint.durable = self.checkpoint.durable.max(Some(upto));
+        self.write_checkpoint()?;
         while let Some(span) = self.groups.front().filter(|span| span.last <= upto.index) {
             self.leftovers.push_back(*span);
             self.groups.pop_front();
@@ -216,21 +220,22 @@ impl LogStorage for SledLog {
 
     fn save_vote(&mut self, vote: Vote) -> Result<(), StoreError> {
         self.write_group()?;
-        self.mark.state.vote = Some(vote);
-        self.write_mark()
+        self.checkpoint.state.vote = Some(vote);
+        self.write_checkpoint()
     }
 
     fn note_committed(&mut self, committed: Option<LogId>) {
-        if self.mark.state.reaches(committed) && committed != self.mark.state.committed {
-            self.mark.state.committed = committed;
-            self.committed_unmarked = true;
+        if self.checkpoint.state.reaches(committed) && committed != self.checkpoint.state.committed
+        {
+            self.checkpoint.state.committed = committed;
+            self.committed_changed = true;
         }
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
         self.write_group()?;
-        if self.unmarked || (self.unsynced && self.committed_unmarked) {
-            self.write_mark()?;
+        if self.needs_checkpoint || (self.unsynced && self.committed_changed) {
+            self.write_checkpoint()?;
         }
         if !self.unsynced {
             return Ok(());
@@ -238,11 +243,11 @@ impl LogStorage for SledLog {
         self.database.flush().map_err(engine_error("flush", self.directory()))?;
         (self.sync_call)().map_err(StoreError::io("sync", self.directory.join("db")))?;
         self.unsynced = false;
-        self.mark.durable = self.mark.state.last;
-        self.mark_file.write(&self.mark)
+        self.checkpoint.durable = self.checkpoint.state.last;
+        self.checkpoint_file.write(&self.checkpoint)
     }
 
-    fn tidy(&mut self, keys_max: usize) -> Result<bool, StoreError> {
+    fn clean_up(&mut self, keys_max: usize) -> Result<bool, StoreError> {
         let mut keys = 0;
         while let Some(span) = self.leftovers.front().copied() {
             keys += usize::from(span.parts);
@@ -260,9 +265,9 @@ impl LogStorage for SledLog {
     }
 
     fn close(&mut self) -> Result<(), StoreError> {
-        self.unmarked = true;
+        self.needs_checkpoint = true;
         self.sync()?;
-        self.mark_file.write(&Mark { closed: true, ..self.mark.clone() })?;
-        self.mark_file.sync()
+        self.checkpoint_file.write(&SyncCheckpoint { closed: true, ..self.checkpoint.clone() })?;
+        self.checkpoint_file.sync()
     }
 }

@@ -13,7 +13,7 @@ use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 use super::{record, storage::LogStorage as _, test_support::*, *};
 use crate::{
     error::StoreError,
-    types::{Carried, Entry, Membership, ReplicaInfo},
+    types::{Entry, LogEntryPayload, Membership, ReplicaInfo},
 };
 
 fn open(directory: &Path, options: SledOptions) -> SledLog {
@@ -26,9 +26,8 @@ fn read_all(log: &SledLog) -> Vec<Entry> {
     log.reader().read(from, to, usize::MAX).unwrap()
 }
 
-/// Without it a restart could show another log than the one that was acknowledged.
 #[test]
-fn a_reopened_log_is_the_one_that_was_synced() {
+fn reopened_log_matches_synced_state() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.save_vote(vote(2)).unwrap();
@@ -42,9 +41,9 @@ fn a_reopened_log_is_the_one_that_was_synced() {
     log.sync().unwrap();
     let state = log.state();
     assert_eq!(state.last, Some(log_id(3, 32)));
-    for orderly in [false, true] {
+    for clean_close in [false, true] {
         let before = read_all(&log);
-        if orderly {
+        if clean_close {
             log.close().unwrap();
         }
         drop(log);
@@ -56,10 +55,10 @@ fn a_reopened_log_is_the_one_that_was_synced() {
     }
 }
 
-/// Without it a replica that stops in the midst of a change of leader would apply entries that nobody agreed on, or never
-/// start again.
+/// Otherwise a replica that stops during a leader change could apply uncommitted entries or fail to
+/// restart.
 #[test]
-fn what_is_committed_beyond_the_log_is_not_noted() {
+fn commit_index_beyond_end_of_log_is_ignored() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(5, 0..10, 10)).unwrap();
@@ -71,9 +70,10 @@ fn what_is_committed_beyond_the_log_is_not_noted() {
     log.sync().unwrap();
 }
 
-/// Without it a log could not be cut any more where a change of the membership made a group longer than a record.
+/// A large membership must not push a multi-entry group past one record, which would prevent
+/// truncation.
 #[test]
-fn a_membership_lies_in_a_group_of_its_own() {
+fn log_can_be_truncated_around_a_large_membership_entry() {
     let directory = tempfile::tempdir().unwrap();
     let options = small_sled();
     let room = options.record_bytes_max();
@@ -84,7 +84,7 @@ fn a_membership_lies_in_a_group_of_its_own() {
     };
     let members: BTreeMap<_, _> = (0..20).map(member).collect();
     let members = Membership::new(vec![members.keys().copied().collect()], members).unwrap();
-    let membership = Entry { log_id: log_id(1, 4), payload: Carried::Membership(members) };
+    let membership = Entry { log_id: log_id(1, 4), payload: LogEntryPayload::Membership(members) };
     log.append(&noise(1, 0..4, room / 4 - size_of::<Entry>())).unwrap();
     log.append(std::slice::from_ref(&membership)).unwrap();
     log.append(&entries(1, 5..7, 10)).unwrap();
@@ -100,9 +100,8 @@ fn a_membership_lies_in_a_group_of_its_own() {
     }
 }
 
-/// Without it entries of one record could come back under another's index after a truncation inside it.
 #[test]
-fn a_group_can_be_cut_anywhere_and_continued() {
+fn entry_group_can_be_truncated_anywhere_and_appended_to() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..20, 10)).unwrap();
@@ -124,16 +123,15 @@ fn a_group_can_be_cut_anywhere_and_continued() {
     assert!(read_all(&log).is_empty());
 }
 
-/// Without it a replica that is started with a new program would lose what the old one had written.
 #[test]
-fn a_log_from_before_there_was_compression_is_read_shortened_and_continued() {
+fn uncompressed_legacy_log_supports_read_truncate_and_append() {
     let directory = tempfile::tempdir().unwrap();
-    let uncompressed = SledOptions { pack_from_bytes: usize::MAX, ..small_sled() };
+    let uncompressed = SledOptions { compress_from_bytes: usize::MAX, ..small_sled() };
     let mut log = open(directory.path(), uncompressed);
     log.append(&entries(1, 0..40, 40)).unwrap();
     log.append(&entries(1, 40..42, 3_000)).unwrap();
     log.close().unwrap();
-    assert!(log.records.iter().values().all(|value| !is_packed(&value.unwrap())));
+    assert!(log.records.iter().values().all(|value| !is_compressed(&value.unwrap())));
     drop(log);
     let mut log = open(directory.path(), small_sled());
     assert_eq!(read_all(&log)[..40], entries(1, 0..40, 40));
@@ -148,14 +146,14 @@ fn a_log_from_before_there_was_compression_is_read_shortened_and_continued() {
     let kept = usize::try_from(cut).unwrap() + 1;
     assert_eq!(read_all(&log)[..kept], entries(1, 0..cut + 1, 40));
     assert_eq!(read_all(&log)[kept..], entries(2, cut + 1..60, 40));
-    let forms = log.records.iter().values().map(|value| is_packed(&value.unwrap()));
+    let forms = log.records.iter().values().map(|value| is_compressed(&value.unwrap()));
     let forms: Vec<bool> = forms.collect();
     assert!(forms.contains(&true) && forms.contains(&false));
 }
 
-/// Without it sled would hold the whole log in memory as large as it is.
+/// sled keeps the whole log in memory, so compression bounds a replica's memory use.
 #[test]
-fn a_log_of_similar_entries_takes_a_fraction_of_their_size() {
+fn log_of_similar_entries_compresses_to_under_a_quarter() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), SledOptions::default());
     for index in (0..2_000).step_by(20) {
@@ -167,9 +165,8 @@ fn a_log_of_similar_entries_takes_a_fraction_of_their_size() {
     assert_eq!(read_all(&log), entries(1, 0..2_000, 250));
 }
 
-/// Without it whoever must act on damage would not know where in the log it is.
 #[test]
-fn a_damaged_record_is_named_by_whoever_reads_it() {
+fn damaged_record_error_includes_its_log_index() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     for first in [0, 3, 6] {
@@ -178,7 +175,7 @@ fn a_damaged_record_is_named_by_whoever_reads_it() {
     }
     let key = record::key(3, 0);
     let mut value = log.records.get(key).unwrap().unwrap().to_vec();
-    assert!(is_packed(&value));
+    assert!(is_compressed(&value));
     *value.last_mut().unwrap() ^= 1;
     log.records.insert(key, value).unwrap();
     let error = log.reader().read(0, 9, usize::MAX).unwrap_err().to_string();
@@ -191,10 +188,9 @@ fn a_damaged_record_is_named_by_whoever_reads_it() {
     assert!(error.to_string().contains("at entry 3"), "{error}");
 }
 
-/// Without it sled would move large pages to blob files, which it never syncs: a power cut would lose
-/// acknowledged entries.
+/// sled never syncs its blob files, so a power loss could lose acknowledged entries stored there.
 #[test]
-fn no_blob_file_ever_appears() {
+fn large_entries_never_create_sled_blob_files() {
     let directory = tempfile::tempdir().unwrap();
     let options = SledOptions::default();
     let mut log = open(directory.path(), options);
@@ -205,13 +201,13 @@ fn no_blob_file_ever_appears() {
     let sizes = largest.into_iter().chain((0..120).map(|_| random.random_range(0..limit)));
     let sizes: Vec<usize> = sizes.collect();
     for bytes in sizes {
-        // What shrinks would hide how large a record can be.
+        // Random payloads do not compress, so the records reach their full size.
         log.append(&noise(1, index..index + 1, bytes)).unwrap();
         log.sync().unwrap();
         index += 1;
         if index.is_multiple_of(20) {
             log.purge(log_id(1, index - 15)).unwrap();
-            while log.tidy(256).unwrap() {}
+            while log.clean_up(256).unwrap() {}
         }
     }
     let blobs = directory.path().join("log/blobs");
@@ -221,18 +217,16 @@ fn no_blob_file_ever_appears() {
     assert_eq!(read_all(&open(directory.path(), options)), shown);
 }
 
-/// Without it a proposal of any size would be accepted, and the log grow beyond what its readers can hold.
 #[test]
-fn an_entry_above_the_limit_is_refused() {
+fn log_entry_above_size_limit_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), SledOptions::default());
     let error = log.append(&entries(1, 0..1, ENTRY_BYTES_MAX + 1)).unwrap_err();
     assert!(matches!(error, StoreError::EntryTooLarge { index: 0, .. }));
 }
 
-/// Without it a hole in the log would go unnoticed, for Raft only looks at the last entry.
 #[test]
-fn an_entry_that_does_not_follow_is_refused() {
+fn append_with_index_gap_is_rejected() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..3, 10)).unwrap();
@@ -240,13 +234,12 @@ fn an_entry_that_does_not_follow_is_refused() {
     assert!(matches!(error, StoreError::Gap { found: 4, expected: 3 }));
 }
 
-/// Without it a purge of a long log would hold up appends for as long as it takes.
 #[test]
-fn a_purge_deletes_a_bounded_number_of_keys_at_a_time() {
+fn purge_deletes_a_bounded_number_of_keys_per_step() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     for index in 0..600 {
-        // A sync for each entry makes a record of each.
+        // Syncing after each entry creates one record per entry.
         log.append(&entries(1, index..index + 1, 10)).unwrap();
         log.sync().unwrap();
     }
@@ -254,20 +247,20 @@ fn a_purge_deletes_a_bounded_number_of_keys_at_a_time() {
     log.sync().unwrap();
     assert_eq!(log.records.len(), 600);
     assert_eq!(read_all(&log).len(), 50);
-    assert!(log.tidy(256).unwrap());
+    assert!(log.clean_up(256).unwrap());
     assert_eq!(log.records.len(), 600 - 256);
     drop(log);
     let mut log = open(directory.path(), small_sled());
     assert_eq!(read_all(&log).len(), 50);
-    assert!(log.tidy(256).unwrap());
-    assert!(!log.tidy(256).unwrap());
+    assert!(log.clean_up(256).unwrap());
+    assert!(!log.clean_up(256).unwrap());
     assert_eq!(log.records.len(), 50);
     assert_eq!(log.state().purged, Some(log_id(1, 549)));
 }
 
-/// Without it a replica that installed a snapshot ahead of its log could not go on from there.
+/// This happens when a replica installs a snapshot that is ahead of its log.
 #[test]
-fn a_purge_beyond_the_end_leaves_an_empty_log_that_goes_on_there() {
+fn purge_past_end_empties_log_and_appends_resume_there() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(1, 0..5, 10)).unwrap();
@@ -280,9 +273,8 @@ fn a_purge_beyond_the_end_leaves_an_empty_log_that_goes_on_there() {
     assert_eq!(read_all(&log), entries(5, 91..93, 10));
 }
 
-/// Without it a directory without its log would pass for a new one, and forget its votes.
 #[test]
-fn a_missing_log_is_noticed() {
+fn missing_log_directory_is_reported_as_damage() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.save_vote(vote(3)).unwrap();
@@ -294,9 +286,8 @@ fn a_missing_log_is_noticed() {
     assert!(error.to_string().contains("joins as a new replica"), "{error}");
 }
 
-/// Without it the mark could claim what a failed sync never brought to the disk, and a healthy log be refused.
 #[test]
-fn a_failed_sync_leaves_the_mark_as_it_was() {
+fn failed_sync_leaves_checkpoint_file_unchanged() {
     let directory = tempfile::tempdir().unwrap();
     let broken = Arc::new(AtomicBool::new(false));
     let breaks = Arc::clone(&broken);

@@ -5,25 +5,25 @@ use std::{
 
 use super::{
     cache::EntryCache,
-    mark::{Mark, MarkFile},
-    packer::Packer,
+    checkpoint::{CheckpointFile, SyncCheckpoint},
+    compressor::RecordCompressor,
     record::{self, Group, GroupBuilder},
     scan::{GroupScan, ScanError, ScannedGroup},
     sled_engine::{SledEngine, SledOptions, engine_error, without_panic},
-    sled_log::{GroupSpan, MARK_KEY, SledLog},
+    sled_log::{CHECKPOINT_KEY, GroupSpan, SledLog},
     storage::{LogStorage as _, SyncCall, next_index},
 };
 use crate::{directory::create_directory, error::StoreError, types::LogId};
 
 const RECORDS_TREE: &[u8] = b"records";
 const MARKS_TREE: &[u8] = b"marks";
-/// Beside the mark: the id of the store that the log was created for.
+/// The key, in the `marks` tree, of the ID of the store that the log was created for.
 const STORE_KEY: &[u8] = b"store";
 
 impl SledLog {
-    /// Opens or creates the log under `data_directory` and checks all of it. Intact entries stay; a torn end
-    /// above what was synced is cut; damage below it is refused. When this returns, everything that is left
-    /// is synced, and the newest entries are in the cache.
+    /// Opens or creates the log in `data_directory` and verifies all of it. A torn tail after the
+    /// last sync is truncated, and damage to synced data is an error. On return, the log is synced
+    /// and its newest entries are cached.
     pub(crate) fn open(
         data_directory: &Path,
         store_id: &str,
@@ -33,62 +33,69 @@ impl SledLog {
         let directory = data_directory.join("log");
         let existed = directory.join("db").exists();
         create_directory(&directory)?;
-        let (mark_file, filed) = MarkFile::open(data_directory)?;
-        if filed.is_some() && !existed {
+        let (checkpoint_file, from_file) = CheckpointFile::open(data_directory)?;
+        if from_file.is_some() && !existed {
             return Err(StoreError::damaged(directory, "the log is missing"));
         }
         without_panic(&directory, || {
-            let closed = filed.as_ref().is_some_and(|mark| mark.closed);
+            let closed = from_file.as_ref().is_some_and(|checkpoint| checkpoint.closed);
             let engine = SledEngine::open(&directory, options, closed)?;
-            let opening = Opening::new(&directory, &engine, filed)?;
-            opening.check_store(store_id)?;
-            let found = opening.scan()?;
-            found.settle(engine, options, mark_file, sync_call)
+            let unverified = UnverifiedLog::new(&directory, &engine, from_file)?;
+            unverified.check_store(store_id)?;
+            let found = unverified.scan()?;
+            found.finish(engine, options, checkpoint_file, sync_call)
         })
     }
 }
 
-/// A log that is being checked.
-struct Opening {
+/// A log that is being verified on open.
+struct UnverifiedLog {
     directory: PathBuf,
     records: sled::Tree,
     marks: sled::Tree,
-    mark: Mark,
+    checkpoint: SyncCheckpoint,
 }
 
-impl Opening {
-    fn new(directory: &Path, engine: &SledEngine, filed: Option<Mark>) -> Result<Self, StoreError> {
+impl UnverifiedLog {
+    fn new(
+        directory: &Path,
+        engine: &SledEngine,
+        from_file: Option<SyncCheckpoint>,
+    ) -> Result<Self, StoreError> {
         let open_tree =
             |name| engine.database.open_tree(name).map_err(engine_error("open", directory));
         let (records, marks) = (open_tree(RECORDS_TREE)?, open_tree(MARKS_TREE)?);
-        let stored = marks.get(MARK_KEY).map_err(engine_error("read", directory))?;
+        let stored = marks.get(CHECKPOINT_KEY).map_err(engine_error("read", directory))?;
         let stored = stored
             .map(|bytes| {
-                Mark::decode(&bytes)
-                    .ok_or_else(|| StoreError::damaged(directory, "its mark does not decode"))
+                SyncCheckpoint::decode(&bytes).ok_or_else(|| {
+                    StoreError::damaged(directory, "its checkpoint cannot be decoded")
+                })
             })
             .transpose()?;
         Ok(Self {
             directory: directory.to_owned(),
             records,
             marks,
-            mark: reconcile(directory, stored, filed)?,
+            checkpoint: reconcile(directory, stored, from_file)?,
         })
     }
 
-    /// The log must be the one that was created with this store id; a new one is given it.
+    /// Checks that the log was created for `store_id`, or records the ID in a new log.
     fn check_store(&self, store_id: &str) -> Result<(), StoreError> {
         let found = self.marks.get(STORE_KEY).map_err(engine_error("read", &self.directory))?;
         match found {
             Some(found) if found == store_id.as_bytes() => Ok(()),
             Some(found) => {
                 let found = String::from_utf8_lossy(&found);
-                let what =
-                    format!("it belongs to another store, {found}, than its directory, {store_id}");
+                let what = format!(
+                    "it belongs to another store, {found}, but the data directory belongs to \
+                         store {store_id}"
+                );
                 Err(StoreError::damaged(&self.directory, what))
             }
-            None if self.mark.sequence > 0 => {
-                Err(StoreError::damaged(&self.directory, "it does not say whose it is"))
+            None if self.checkpoint.sequence > 0 => {
+                Err(StoreError::damaged(&self.directory, "it has no store id"))
             }
             None => {
                 let inserted = self.marks.insert(STORE_KEY, store_id);
@@ -97,65 +104,66 @@ impl Opening {
         }
     }
 
-    fn scan(self) -> Result<Found, StoreError> {
-        let mut found = Found::new(self);
-        let mut scan = GroupScan::new(found.opening.records.iter());
+    fn scan(self) -> Result<RecoveryScan, StoreError> {
+        let mut found = RecoveryScan::new(self);
+        let mut scan = GroupScan::new(found.unverified.records.iter());
         loop {
             let group = scan.next_group().map_err(|error| found.unreadable(error))?;
             let Some(group) = group else { break };
             let next = scan.peek_index().map_err(|error| found.unreadable(error))?;
             found.take(group, next)?;
         }
-        if found.last < found.opening.mark.durable {
-            return Err(found.damaged("it ends there"));
+        if found.last < found.unverified.checkpoint.durable {
+            return Err(found.damaged("the log ends early"));
         }
         Ok(found)
     }
 }
 
-/// What sled holds and what the mark file says, as one. The file's is written after sled's was synced, so sled
-/// must hold that one or a later one: if not, it has lost what was acknowledged, votes perhaps among it.
+/// Merges sled's checkpoint with the checkpoint file's. The file is written after sled is synced,
+/// so an older checkpoint in sled means that acknowledged entries or votes were lost.
 fn reconcile(
     directory: &Path,
-    stored: Option<Mark>,
-    filed: Option<Mark>,
-) -> Result<Mark, StoreError> {
-    let stored_sequence = stored.as_ref().map_or(0, |mark| mark.sequence);
-    let filed_sequence = filed.as_ref().map_or(0, |mark| mark.sequence);
-    if stored_sequence < filed_sequence {
+    stored: Option<SyncCheckpoint>,
+    from_file: Option<SyncCheckpoint>,
+) -> Result<SyncCheckpoint, StoreError> {
+    let stored_sequence = stored.as_ref().map_or(0, |checkpoint| checkpoint.sequence);
+    let file_sequence = from_file.as_ref().map_or(0, |checkpoint| checkpoint.sequence);
+    if stored_sequence < file_sequence {
         return Err(StoreError::damaged(
             directory,
             format!(
-                "it ends at write {stored_sequence}, but write {filed_sequence} was synced and acknowledged"
+                "it ends at write {stored_sequence}, but write {file_sequence} was synced and acknowledged"
             ),
         ));
     }
-    let mut mark = stored.unwrap_or_default();
-    if let Some(filed) = filed
-        && filed.sequence == mark.sequence
+    let mut checkpoint = stored.unwrap_or_default();
+    if let Some(from_file) = from_file
+        && from_file.sequence == checkpoint.sequence
     {
-        // sled's copy was written before its own batch was synced, the file's after.
-        mark.durable = filed.durable;
+        // sled's copy was written before its batch was synced, so the file has the newer durable
+        // index.
+        checkpoint.durable = from_file.durable;
     }
-    Ok(mark)
+    Ok(checkpoint)
 }
 
-/// What the scan has found so far.
-struct Found {
-    opening: Opening,
+/// The accumulated result of the recovery scan.
+struct RecoveryScan {
+    unverified: UnverifiedLog,
     last: Option<LogId>,
     groups: VecDeque<GroupSpan>,
     leftovers: VecDeque<GroupSpan>,
-    /// The first indexes of the groups from the first fault on.
+    /// The first indexes of all entry groups from the first invalid group onward.
     torn: Vec<u64>,
-    /// The group that a truncation should have shortened and did not, as it should be.
+    /// The remaining entries of a group whose truncation was interrupted.
     straddling: Option<(u64, Group)>,
     cache: EntryCache,
 }
 
-impl Found {
-    fn new(opening: Opening) -> Self {
-        let purged = opening.mark.state.purged;
+impl RecoveryScan {
+    fn new(unverified: UnverifiedLog) -> Self {
+        let purged = unverified.checkpoint.state.purged;
         Self {
             last: purged,
             groups: VecDeque::new(),
@@ -163,16 +171,16 @@ impl Found {
             torn: Vec::new(),
             straddling: None,
             cache: EntryCache::new(next_index(purged)),
-            opening,
+            unverified,
         }
     }
 
     fn take(&mut self, group: ScannedGroup, next_first: Option<u64>) -> Result<(), StoreError> {
-        let purged_end = self.opening.mark.state.first_index();
+        let purged_end = self.unverified.checkpoint.state.first_index();
         let ends_before = |end: u64| next_first.is_some_and(|next| next <= end);
         if group.first_index < purged_end && ends_before(purged_end) {
-            // A purge had not come to it yet; whether it is whole no longer matters.
-            self.leave(group.first_index, purged_end - 1, group.keys);
+            // The group was purged but not yet deleted, so damage to it does not matter.
+            self.defer_deletion(group.first_index, purged_end - 1, group.keys);
             return Ok(());
         }
         if !self.torn.is_empty() {
@@ -183,15 +191,15 @@ impl Found {
         let content = group.content;
         match content.and_then(|encoded| record::decode_group(first, encoded)) {
             Ok(group) => self.follow(first, keys, group),
-            Err(what) => self.tear(first, &what),
+            Err(what) => self.handle_invalid_group(first, &what),
         }
     }
 
     fn follow(&mut self, first: u64, keys: u16, group: Group) -> Result<(), StoreError> {
-        let purged_end = self.opening.mark.state.first_index();
+        let purged_end = self.unverified.checkpoint.state.first_index();
         let last = first + group.entries.len() as u64 - 1;
         if last < purged_end {
-            self.leave(first, last, keys);
+            self.defer_deletion(first, last, keys);
             return Ok(());
         }
         let mut group = group;
@@ -204,7 +212,7 @@ impl Found {
         }
         let last = first + group.entries.len() as u64 - 1;
         if let Err(what) = self.check_chain(first, &group) {
-            return self.tear(first, &what);
+            return self.handle_invalid_group(first, &what);
         }
         self.groups.push_back(GroupSpan { first, last, parts: keys });
         for entry in group.entries {
@@ -217,110 +225,116 @@ impl Found {
         Ok(())
     }
 
-    /// Drops the entries of `group` that a later mark says were truncated; true if there were any. Where that
-    /// left the record as it was, power or a bit was lost in between.
+    /// Removes the entries of `group` that a later checkpoint marks as truncated, and returns
+    /// whether there were any. They remain in a record after a power loss or corruption during
+    /// truncation.
     fn drop_truncated(&self, group: &mut Group) -> bool {
-        let mark = &self.opening.mark;
-        if group.origin.mark_sequence >= mark.sequence {
+        let checkpoint = &self.unverified.checkpoint;
+        if group.origin.mark_sequence >= checkpoint.sequence {
             return false;
         }
-        let end = mark.state.next_index();
+        let end = checkpoint.state.next_index();
         let before = group.entries.len();
         group.entries.retain(|entry| entry.log_id.index < end);
         group.entries.len() < before
     }
 
-    /// The group must begin where the last one ended, and have been written after the same entry.
+    /// Checks that the group starts where the previous one ended and was written after the same
+    /// entry.
     fn check_chain(&self, first: u64, group: &Group) -> Result<(), String> {
-        let purged = self.opening.mark.state.purged;
+        let purged = self.unverified.checkpoint.state.purged;
         let expected = next_index(self.last);
         let straddles = first < expected && self.last == purged;
         if straddles {
             let entry_at = |id: &LogId| group.entries.iter().find(|e| e.log_id.index == id.index);
             let known = purged.as_ref().and_then(entry_at).map(|e| e.log_id);
             if known != purged {
-                return Err("the purged entry there has another leader".to_owned());
+                return Err("the last purged entry has a different leader".to_owned());
             }
         } else if first != expected && self.last.is_some() {
             return Err(format!("entry {expected} is missing before {first}"));
         } else if group.origin.previous != self.last.map(|last| last.leader_id) {
-            return Err(format!("entry {first} was written after another entry"));
+            return Err(format!("entry {first} was written after a different entry"));
         }
-        let durable = self.opening.mark.durable;
+        let durable = self.unverified.checkpoint.durable;
         let covers = |id: &LogId| group.entries.iter().find(|e| e.log_id.index == id.index);
         match durable.as_ref().and_then(covers) {
             Some(entry) if Some(entry.log_id) != durable => {
-                Err("the last synced entry has another leader".to_owned())
+                Err("the last synced entry has a different leader".to_owned())
             }
             _ => Ok(()),
         }
     }
 
-    /// Where the log stops making sense: damage if entries were synced from there on, else a torn end.
-    fn tear(&mut self, first: u64, what: &str) -> Result<(), StoreError> {
-        if self.last < self.opening.mark.durable {
+    /// Handles an invalid entry group: an error if synced entries are affected, and otherwise a
+    /// torn tail to truncate.
+    fn handle_invalid_group(&mut self, first: u64, what: &str) -> Result<(), StoreError> {
+        if self.last < self.unverified.checkpoint.durable {
             return Err(self.damaged(what));
         }
-        tracing::warn!(index = first, fault = what, "cut the torn end of the log");
+        tracing::warn!(index = first, fault = what, "truncating the torn tail of the log");
         self.torn.push(first);
         Ok(())
     }
 
-    fn leave(&mut self, first: u64, last: u64, parts: u16) {
+    fn defer_deletion(&mut self, first: u64, last: u64, parts: u16) {
         self.leftovers.push_back(GroupSpan { first, last, parts });
     }
 
     fn damaged(&self, what: &str) -> StoreError {
         let index = next_index(self.last);
-        let durable = next_index(self.opening.mark.durable).saturating_sub(1);
+        let durable = next_index(self.unverified.checkpoint.durable).saturating_sub(1);
         StoreError::damaged(
-            &self.opening.directory,
+            &self.unverified.directory,
             format!("at entry {index}, though entries up to {durable} were synced: {what}"),
         )
     }
 
     fn unreadable(&self, error: ScanError) -> StoreError {
         match error {
-            ScanError::Engine(error) => engine_error("read", &self.opening.directory)(error),
-            ScanError::ForeignKey => self.damaged("sled holds a key that is none of the log's"),
+            ScanError::Engine(error) => engine_error("read", &self.unverified.directory)(error),
+            ScanError::ForeignKey => {
+                self.damaged("sled contains a key that does not belong to the log")
+            }
         }
     }
 
-    /// Cuts what is torn, and writes and syncs a new mark, so that vote and entries are on the disk for sure.
-    fn settle(
+    /// Truncates the torn tail, then writes and syncs a new checkpoint so that the vote and entries
+    /// are durable.
+    fn finish(
         self,
         engine: SledEngine,
         options: SledOptions,
-        mark_file: MarkFile,
+        checkpoint_file: CheckpointFile,
         sync_call: Option<SyncCall>,
     ) -> Result<(SledLog, EntryCache), StoreError> {
-        let mut mark = self.opening.mark;
-        mark.closed = false;
-        mark.state.last = self.last;
-        mark.durable = mark.durable.min(self.last);
-        mark.state.committed = mark.state.committed.min(self.last);
+        let mut checkpoint = self.unverified.checkpoint;
+        checkpoint.closed = false;
+        checkpoint.state.last = self.last;
+        checkpoint.durable = checkpoint.durable.min(self.last);
+        checkpoint.state.committed = checkpoint.state.committed.min(self.last);
         let file = engine.file;
-        let packer = Packer::new(options.pack_from_bytes)
-            .map_err(StoreError::io("set up compression for", &self.opening.directory))?;
+        let compressor = RecordCompressor::new(options.compress_from_bytes)
+            .map_err(StoreError::io("set up compression for", &self.unverified.directory))?;
         let default_sync: SyncCall = Box::new(move || file.sync_data());
         let mut log = SledLog {
-            directory: self.opening.directory,
+            directory: self.unverified.directory,
             database: engine.database,
-            records: self.opening.records,
-            marks: self.opening.marks,
-            mark_file,
+            records: self.unverified.records,
+            marks: self.unverified.marks,
+            checkpoint_file,
             sync_call: sync_call.unwrap_or(default_sync),
             record_bytes_max: options.record_bytes_max(),
-            packer,
-            mark,
+            compressor,
+            checkpoint,
             groups: self.groups,
             leftovers: self.leftovers,
             builder: GroupBuilder::default(),
-            unmarked: false,
-            committed_unmarked: false,
+            needs_checkpoint: false,
+            committed_changed: false,
             unsynced: false,
         };
-        log.write_mark()?;
+        log.write_checkpoint()?;
         for first in self.torn.into_iter().rev() {
             log.delete_torn(first)?;
         }
@@ -333,15 +347,16 @@ impl Found {
 }
 
 impl SledLog {
-    /// Writes a group of one record again, with the entries that are left of it.
+    /// Rewrites a single-record entry group with its remaining entries.
     fn rewrite_group(&mut self, first: u64, group: &Group) -> Result<(), StoreError> {
         let mut builder = GroupBuilder::default();
         for entry in &group.entries {
             builder.push(entry, self.origin(group.origin.previous));
         }
         let encoded = builder.take().map(|(_, _, encoded)| encoded);
-        let values = encoded
-            .and_then(|encoded| record::split(&encoded, self.record_bytes_max, &mut self.packer));
+        let values = encoded.and_then(|encoded| {
+            record::split(&encoded, self.record_bytes_max, &mut self.compressor)
+        });
         for (part, value) in (0u16..).zip(values.into_iter().flatten()) {
             self.records
                 .insert(record::key(first, part), value)
@@ -350,7 +365,7 @@ impl SledLog {
         Ok(())
     }
 
-    /// Deletes every key of a torn group, whatever parts of it are there.
+    /// Deletes all remaining records of a torn entry group.
     fn delete_torn(&mut self, first: u64) -> Result<(), StoreError> {
         let range = record::key(first, 0)..=record::key(first, u16::MAX);
         let keys: Vec<_> = self.records.range(range).keys().collect();

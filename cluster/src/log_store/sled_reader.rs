@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{error::StoreError, types::Entry};
 
-/// Reads entries that are no longer in memory.
+/// Reads entries that were evicted from the cache.
 pub(super) struct SledReader {
     directory: PathBuf,
     records: sled::Tree,
@@ -45,7 +45,7 @@ impl SledReader {
         Ok(entries)
     }
 
-    /// The key of the group that holds `index`, or where it would be.
+    /// Returns the key of the entry group that contains `index`, or the position where it would be.
     fn start_key(&self, index: u64) -> Result<record::Key, StoreError> {
         let before = self.records.range(..=record::key(index, u16::MAX)).next_back();
         let found = before.transpose().map_err(engine_error("read", &self.directory))?;
@@ -57,7 +57,10 @@ impl SledReader {
     fn unreadable(&self, error: ScanError) -> StoreError {
         match error {
             ScanError::Engine(error) => engine_error("read", &self.directory)(error),
-            ScanError::ForeignKey => StoreError::damaged(&self.directory, "it holds a foreign key"),
+            ScanError::ForeignKey => StoreError::damaged(
+                &self.directory,
+                "it contains a key that does not belong to the log",
+            ),
         }
     }
 }

@@ -5,56 +5,57 @@ use crate::{
     types::{Entry, LogId, Vote},
 };
 
-/// The largest payload of one entry, in bytes; larger proposals are refused before they reach the log.
+/// The maximum payload size of a log entry, in bytes. Larger proposals are rejected before they
+/// reach the log.
 pub(crate) const ENTRY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// Where the log is kept: sled, memory, or an engine to come. One owner drives it, one call at a time. Calls
-/// reach the disk in their order, and nothing counts as durable until [`LogStorage::sync`] has returned.
-///
-/// After an error the state of the storage is unknown: its owner stops, and never tries again.
+/// A storage engine for the Raft log, used by a single owner. Writes reach the disk in call order,
+/// and none is durable until [`LogStorage::sync`] returns. After an error the storage's state is
+/// unknown, so the owner must stop without retrying.
 pub(crate) trait LogStorage: Send {
-    /// What the storage holds.
+    /// Returns the log's metadata.
     fn state(&self) -> StoredState;
 
-    /// Adds consecutive entries after the last one.
+    /// Appends consecutive entries to the log.
     fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError>;
 
-    /// Removes every entry after `after`; with `None`, every entry.
+    /// Removes all entries after `after`, or all entries if it is `None`.
     fn truncate_after(&mut self, after: Option<LogId>) -> Result<(), StoreError>;
 
-    /// Removes every entry up to `upto`, inclusive, which may lie beyond the last.
+    /// Removes all entries up to and including `upto`, which may be past the end of the log.
     fn purge(&mut self, upto: LogId) -> Result<(), StoreError>;
 
-    /// Replaces the vote; entries appended later never reach the disk before it.
+    /// Replaces the vote. Entries appended later never reach the disk before the vote.
     fn save_vote(&mut self, vote: Vote) -> Result<(), StoreError>;
 
-    /// Notes what is committed, to be written along with something else.
+    /// Records the commit index, which is persisted with the next write.
     fn note_committed(&mut self, committed: Option<LogId>);
 
-    /// Makes everything before this call durable.
+    /// Makes all earlier writes durable.
     fn sync(&mut self) -> Result<(), StoreError>;
 
-    /// Does one step of work that was put off: deletes at most `keys_max` purged keys, or one group of more.
-    /// True if more is left.
-    fn tidy(&mut self, keys_max: usize) -> Result<bool, StoreError>;
+    /// Deletes up to `keys_max` purged keys, or one entry group if it is larger. Returns whether
+    /// more remain.
+    fn clean_up(&mut self, keys_max: usize) -> Result<bool, StoreError>;
 
-    /// A handle to read synced entries with, from any thread.
+    /// Returns a thread-safe reader of synced entries.
     fn reader(&self) -> Arc<dyn LogRead>;
 
-    /// Everything is synced and nothing more will come.
+    /// Syncs all writes and closes the storage.
     fn close(&mut self) -> Result<(), StoreError>;
 }
 
-/// Reads entries that were synced. Blocks.
+/// A blocking reader of synced log entries.
 pub(crate) trait LogRead: Send + Sync + 'static {
-    /// The entries of `from..to` that are there, in order; fewer once they exceed `bytes_max`, but at least one.
+    /// Returns the stored entries in `from..to` in order, up to `bytes_max` bytes. The first entry
+    /// is included even if it exceeds the limit.
     fn read(&self, from: u64, to: u64, bytes_max: usize) -> Result<Vec<Entry>, StoreError>;
 }
 
-/// What a [`LogStorage`] holds beside entries.
+/// The metadata of a [`LogStorage`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StoredState {
-    /// The last entry, or the last purged one in an empty log.
+    /// The ID of the last entry, or of the last purged entry if the log is empty.
     pub(crate) last: Option<LogId>,
     pub(crate) purged: Option<LogId>,
     pub(crate) vote: Option<Vote>,
@@ -62,23 +63,24 @@ pub(crate) struct StoredState {
 }
 
 impl StoredState {
-    /// The index of the first entry that is not purged.
+    /// Returns the index of the first entry that is not purged.
     pub(crate) fn first_index(&self) -> u64 {
         next_index(self.purged)
     }
 
-    /// The index that the next entry must have.
+    /// Returns the index that the next appended entry must have.
     pub(crate) fn next_index(&self) -> u64 {
         next_index(self.last)
     }
 
-    /// Whether the log reaches as far as `committed`: by index as well, since an older term's entry is the lesser one wherever
-    /// it lies.
+    /// Returns whether the log extends to `committed`. The indexes are compared too, because a log
+    /// ID of an older term sorts lower regardless of its index.
     pub(crate) fn reaches(&self, committed: Option<LogId>) -> bool {
         committed <= self.last && next_index(committed) <= self.next_index()
     }
 
-    /// Refuses an entry that does not follow on the last; the very first may have any index.
+    /// Rejects an entry that does not directly follow the last entry. The first entry of a log may
+    /// have any index.
     pub(crate) fn check_follows(&self, entry: &Entry) -> Result<(), StoreError> {
         let expected = self.next_index();
         let found = entry.log_id.index;
@@ -90,19 +92,19 @@ impl StoredState {
     }
 }
 
-/// The index after `log_id`; the log begins at 0.
+/// Returns the index after `log_id`, or 0 for an empty log.
 pub(crate) fn next_index(log_id: Option<LogId>) -> u64 {
     log_id.map_or(0, |log_id| log_id.index + 1)
 }
 
-/// Bytes that an entry takes in memory, about.
+/// Returns the approximate memory size of an entry, in bytes.
 pub(crate) fn entry_cost(entry: &Entry) -> usize {
     let payload = match &entry.payload {
-        crate::types::Carried::Normal(payload) => payload.0.len(),
-        crate::types::Carried::Blank | crate::types::Carried::Membership(_) => 0,
+        crate::types::LogEntryPayload::Normal(payload) => payload.0.len(),
+        crate::types::LogEntryPayload::Blank | crate::types::LogEntryPayload::Membership(_) => 0,
     };
     payload + size_of::<Entry>()
 }
 
-/// How synced bytes are forced to the disk; a test may watch, or refuse.
+/// The function that syncs the database file. Tests replace it to observe or fail syncs.
 pub(crate) type SyncCall = Box<dyn FnMut() -> io::Result<()> + Send>;

@@ -17,7 +17,7 @@ use crate::{
     types::{Entry, LogId, TypeConfig, Vote},
 };
 
-/// The log as openraft sees it. Clones share it.
+/// The log store that openraft uses. Clones share the same log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     pub(super) shared: Arc<Shared>,
@@ -29,20 +29,21 @@ impl LogStore {
         Self { shared, submission }
     }
 
-    /// Bounds the entries kept in memory, in bytes.
+    /// Sets the size limit of the entry cache, in bytes.
     #[cfg(test)]
     pub(crate) fn limit_cache(&self, bytes_max: usize) {
         self.shared.view().cache.set_limit(bytes_max);
     }
 
-    /// Waits until everything accepted is durable, and closes the engine: the directory is free afterwards.
+    /// Waits until all accepted writes are durable, then closes the engine and releases the
+    /// directory.
     pub(crate) async fn close(&self) -> Result<(), StoreError> {
         let (done, closed) = oneshot::channel();
         self.submission.send(Command::Close { done }).await?;
         closed.await.unwrap_or(Err(StoreError::Closed))
     }
 
-    /// Shows entries to readers before they are durable, as openraft asks.
+    /// Makes entries visible to readers before they are durable, as openraft requires.
     fn accept(&self, entries: &[Entry]) -> Result<(), StoreError> {
         let mut view = self.shared.view();
         for entry in entries {
@@ -118,7 +119,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.write_vote(*vote).await.map_err(StoreError::into_io)
     }
 
-    /// Costs nothing: it rides on the next batch.
+    /// Updates the commit index in memory. It is persisted with the next batch.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         self.shared.view().state.committed = committed;
         Ok(())

@@ -52,12 +52,11 @@ async fn append_all(store: &mut LogStore, entries: Vec<Entry>) -> Answer {
     Box::pin(async move { receiver.await.unwrap() })
 }
 
-/// Without it an entry could be acknowledged that a power cut then takes away.
 #[tokio::test]
-async fn nothing_is_acknowledged_before_its_sync() {
+async fn appends_are_not_acknowledged_before_sync() {
     let directory = tempfile::tempdir().unwrap();
     let syncs = Arc::new(AtomicU64::new(0));
-    // Lets one sync pass for each message, and all once the sender is gone.
+    // Each message allows one sync. Dropping the sender allows all further syncs.
     let (gate, passed) = mpsc::channel();
     gate.send(()).unwrap();
     let counted = Arc::clone(&syncs);
@@ -72,7 +71,7 @@ async fn nothing_is_acknowledged_before_its_sync() {
     for index in 0..100 {
         answers.push(append(&mut store, 1, index..index + 1).await);
     }
-    // Readers see them at once, as openraft demands.
+    // openraft requires that readers see appended entries immediately.
     assert_eq!(store.try_get_log_entries(0..100).await.unwrap().len(), 100);
     for answer in &mut answers {
         assert!(answer.now_or_never().is_none());
@@ -82,20 +81,20 @@ async fn nothing_is_acknowledged_before_its_sync() {
         answer.await.unwrap();
     }
     let used = syncs.load(Ordering::SeqCst) - before;
-    // The first batch may have taken any number of them; the rest share the next.
+    // The first batch takes some of the appends, and the rest share the next sync.
     assert!((1..=3).contains(&used), "{used} syncs for 100 appends");
 }
 
-/// Without it a failed sync could be tried again, and succeed over data that the page cache has dropped.
+/// A retried sync could report success for data that the page cache has already dropped.
 #[tokio::test]
-async fn a_failed_sync_is_fatal_and_nothing_is_acknowledged_after_it() {
+async fn failed_sync_is_fatal_and_later_writes_fail() {
     let directory = tempfile::tempdir().unwrap();
     let broken = Arc::new(AtomicBool::new(false));
     let (breaks, calls) = (Arc::clone(&broken), Arc::new(AtomicU64::new(0)));
     let counted = Arc::clone(&calls);
     let sync: SyncCall = Box::new(move || {
         counted.fetch_add(1, Ordering::SeqCst);
-        // It fails once and would work again.
+        // Only one sync fails, so a retry would succeed.
         if breaks.swap(false, Ordering::SeqCst) {
             Err(io::Error::other("the disk is gone"))
         } else {
@@ -117,9 +116,8 @@ async fn a_failed_sync_is_fatal_and_nothing_is_acknowledged_after_it() {
     assert!(faults[0].contains("cannot sync") && faults[0].contains("the disk is gone"));
 }
 
-/// Without it a restarted replica could vote twice in one term, or apply less than it had shown.
 #[tokio::test]
-async fn vote_and_committed_outlive_a_restart() {
+async fn vote_and_commit_index_survive_restart() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = open(directory.path(), panicking(), None).await;
     store.save_vote(&vote(7)).await.unwrap();
@@ -135,9 +133,8 @@ async fn vote_and_committed_outlive_a_restart() {
     assert_eq!(state.last_log_id, Some(log_id(7, 5)));
 }
 
-/// Without it the log in memory would grow until the next purge, however far away that is.
 #[tokio::test]
-async fn old_entries_are_read_from_disk_once_memory_is_full() {
+async fn entries_evicted_from_cache_are_read_from_disk() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = open(directory.path(), panicking(), None).await;
     store.limit_cache(2_000);
@@ -160,7 +157,7 @@ async fn old_entries_are_read_from_disk_once_memory_is_full() {
     assert_eq!(read, expected);
 }
 
-/// A disk during each of whose reads more entries leave the memory.
+/// A disk reader that evicts more entries from the cache during each read.
 struct Evicting {
     disk: Arc<dyn LogRead>,
     shared: Weak<Shared>,
@@ -179,10 +176,9 @@ impl LogRead for Evicting {
     }
 }
 
-/// Without it a leader that writes while a follower reads what has left its memory would end itself: the log would look as
-/// if it were cut each time.
+/// Eviction during a read must not be mistaken for truncation, which would stop a busy leader.
 #[tokio::test]
-async fn a_reader_gets_on_while_entries_leave_the_memory() {
+async fn log_read_makes_progress_during_cache_eviction() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = open(directory.path(), panicking(), None).await;
     append(&mut store, 1, 0..60).await.await.unwrap();
@@ -193,13 +189,16 @@ async fn a_reader_gets_on_while_entries_leave_the_memory() {
     let first = store.shared.view().cache.first();
     assert!((5..40).contains(&first), "{first}");
     let piece = store.limited_get_log_entries(0, 61).await.unwrap();
-    assert_eq!(piece, entries(1, 0..first, 100), "what there is, and the rest with the next call");
+    assert_eq!(
+        piece,
+        entries(1, 0..first, 100),
+        "a limited read must return the entries from disk and leave the rest for the next call"
+    );
     assert_eq!(store.try_get_log_entries(..).await.unwrap(), entries(1, 0..61, 100));
 }
 
-/// Without it one lagging follower would be sent the whole log in one message.
 #[tokio::test]
-async fn replication_reads_a_bounded_piece_and_never_nothing() {
+async fn replication_reads_are_size_limited_but_never_empty() {
     let directory = tempfile::tempdir().unwrap();
     let mut store = open(directory.path(), panicking(), None).await;
     let large = entries(1, 0..3, 900_000);

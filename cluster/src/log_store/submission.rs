@@ -5,29 +5,30 @@ use tokio::sync::{Semaphore, mpsc};
 use super::executor::Command;
 use crate::error::StoreError;
 
-/// Commands that may wait for the storage thread.
+/// The maximum number of commands queued for the storage thread.
 const QUEUE_COMMANDS_MAX: usize = 4_096;
-/// Bytes of entries that may wait for it; appends beyond wait outside.
+/// The maximum total size of queued entries. Further appends wait for capacity.
 const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The way to whoever carries commands out.
+/// The sending side of the storage thread's command queue.
 #[derive(Clone)]
 pub(super) struct Submission {
     queue: mpsc::Sender<Command>,
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
 }
 
 impl Submission {
-    /// A way, the end where its commands arrive, and the room for entries: whoever carries these out gives theirs back.
+    /// Creates the queue. Returns the sender, the receiver, and the semaphore that limits queued
+    /// bytes. The consumer must release the permits of the entries that it has written.
     pub(super) fn open() -> (Self, mpsc::Receiver<Command>, Arc<Semaphore>) {
         let (queue, commands) = mpsc::channel(QUEUE_COMMANDS_MAX);
-        let room = Arc::new(Semaphore::new(QUEUE_BYTES_MAX));
-        (Self { queue, room: Arc::clone(&room) }, commands, room)
+        let capacity = Arc::new(Semaphore::new(QUEUE_BYTES_MAX));
+        (Self { queue, capacity: Arc::clone(&capacity) }, commands, capacity)
     }
 
-    /// Waits until entries of `bytes` may be queued.
+    /// Waits until the queue has capacity for `bytes` bytes of entries.
     pub(super) async fn reserve(&self, bytes: usize) -> Result<(), StoreError> {
-        let permit = self.room.acquire_many(permits(bytes)).await;
+        let permit = self.capacity.acquire_many(permits(bytes)).await;
         permit.map_err(|_| StoreError::Closed)?.forget();
         Ok(())
     }
@@ -38,7 +39,8 @@ impl Submission {
     }
 }
 
-/// How much room entries of `bytes` hold. A single command of more than there is may pass alone.
+/// Returns the number of permits for `bytes` bytes of entries. It is capped at the queue's
+/// capacity, so that one oversized command can still run alone.
 pub(super) fn permits(bytes: usize) -> u32 {
     u32::try_from(bytes.min(QUEUE_BYTES_MAX)).unwrap_or(u32::MAX)
 }

@@ -45,16 +45,14 @@ impl StoreBuilder<TypeConfig, LogStore, Applier, TempDir> for Builder {
     }
 }
 
-/// Without it the log in sled could break one of the promises that openraft relies on.
 #[tokio::test]
-async fn sled_passes_the_suite_of_openraft() {
+async fn sled_log_passes_openraft_storage_suite() {
     let engine = || LogEngine::Sled(test_support::small_sled());
     Suite::test_all(Builder { engine }).await.unwrap();
 }
 
-/// Without it a simulation would run on a log that behaves unlike the real one.
 #[tokio::test]
-async fn memory_passes_the_suite_of_openraft() {
+async fn memory_log_passes_openraft_storage_suite() {
     let engine = || LogEngine::Memory(MemoryDisk::default());
     Suite::test_all(Builder { engine }).await.unwrap();
 }

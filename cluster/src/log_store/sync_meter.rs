@@ -3,7 +3,7 @@ use std::{
     time::Duration,
 };
 
-/// Syncs of the log, counted since it was opened: what the disk costs every write.
+/// Measures the number and duration of log syncs since the log was opened.
 #[derive(Debug, Default)]
 pub(crate) struct SyncMeter {
     count: AtomicU64,
@@ -11,14 +11,14 @@ pub(crate) struct SyncMeter {
     longest_us: AtomicU64,
 }
 
-/// What the syncs of a log came to since it was opened.
+/// Statistics on the log's syncs since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogSyncs {
-    /// How many batches were written and synced.
+    /// The number of batches written and synced.
     pub count: u64,
-    /// How long all of them took together.
+    /// The total duration of all syncs.
     pub total: Duration,
-    /// How long the longest took.
+    /// The duration of the longest sync.
     pub longest: Duration,
 }
 
@@ -44,9 +44,8 @@ impl SyncMeter {
 mod tests {
     use super::*;
 
-    /// Without it a slow disk would not show.
     #[test]
-    fn syncs_are_summed_and_the_longest_kept() {
+    fn sync_meter_reports_count_total_and_longest() {
         let meter = SyncMeter::default();
         for took_ms in [2, 5, 3] {
             meter.record(Duration::from_millis(took_ms));

@@ -18,23 +18,25 @@ use super::{
 };
 use crate::error::StoreError;
 
-/// Commands and bytes that share one sync.
+/// The limits on the commands and bytes in one batch, which shares one sync.
 const BATCH_COMMANDS_MAX: usize = 1_024;
 const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// Keys deleted in one step of a purge: while appends come, and while none do.
+/// The number of purged keys deleted per step, while appends are arriving and while the log is
+/// idle.
 const PURGE_KEYS_BUSY_MAX: usize = 16;
 const PURGE_KEYS_IDLE_MAX: usize = 256;
 
-/// An engine that was opened, and its newest entries.
+/// An opened storage engine and the cache of its newest entries.
 pub(crate) type Opened = (Box<dyn LogStorage>, EntryCache);
 
-/// Starts the thread that owns the engine. `open` runs on it and may block; `held` lives as long as the engine.
+/// Starts the storage thread. `open` runs on that thread and may block. `held` is dropped after the
+/// engine.
 pub(crate) async fn start_writer(
     host: StoreHost,
     held: impl Send + 'static,
     open: impl FnOnce() -> Result<Opened, StoreError> + Send + 'static,
 ) -> Result<LogStore, StoreError> {
-    let (submission, commands, room) = Submission::open();
+    let (submission, commands, capacity) = Submission::open();
     let (started, opened) = oneshot::channel();
     let spawner = Arc::clone(&host.spawner);
     let body = move || match open() {
@@ -49,10 +51,10 @@ pub(crate) async fn start_writer(
             let shared = Arc::new(shared);
             let executor = Executor::new(storage, Arc::clone(&shared), host);
             if started.send(Ok(shared)).is_ok() {
-                let closing = serve(executor, commands, &room);
+                let closing = serve(executor, commands, &capacity);
                 drop(held);
                 if let Some((done, outcome)) = closing {
-                    // A caller that has gone away meanwhile is no failure.
+                    // It is not an error if the caller has stopped waiting.
                     let _ = done.send(outcome);
                 }
             }
@@ -65,21 +67,22 @@ pub(crate) async fn start_writer(
     Ok(LogStore::new(shared, submission))
 }
 
-/// Runs until the log is closed, and lets go of the engine; whoever asked for that is told by the caller.
+/// Executes commands until the log is closed, then drops the engine. Returns the close request's
+/// response channel and result, for the caller to send.
 fn serve(
     mut executor: Executor,
     mut commands: mpsc::Receiver<Command>,
-    room: &Semaphore,
+    capacity: &Semaphore,
 ) -> Option<(Closing, Result<(), StoreError>)> {
     let mut batch = Vec::new();
-    let mut untidy = true;
+    let mut cleanup_pending = true;
     loop {
-        let first = if untidy {
+        let first = if cleanup_pending {
             match commands.try_recv() {
                 Ok(command) => Some(command),
                 Err(TryRecvError::Disconnected) => None,
                 Err(TryRecvError::Empty) => {
-                    untidy = executor.tidy(PURGE_KEYS_IDLE_MAX);
+                    cleanup_pending = executor.clean_up(PURGE_KEYS_IDLE_MAX);
                     continue;
                 }
             }
@@ -87,17 +90,17 @@ fn serve(
             commands.blocking_recv()
         };
         let Some(first) = first else {
-            // openraft has gone and everything is answered.
+            // openraft has dropped the queue, and every command has been answered.
             executor.close();
             return None;
         };
-        let released = gather(first, &mut commands, &mut batch);
+        let released = collect_batch(first, &mut commands, &mut batch);
         let closing = executor.run(&mut batch);
-        room.add_permits(released);
+        capacity.add_permits(released);
         if let Some(done) = closing {
             return Some((done, close(executor)));
         }
-        untidy = executor.tidy(PURGE_KEYS_BUSY_MAX);
+        cleanup_pending = executor.clean_up(PURGE_KEYS_BUSY_MAX);
     }
 }
 
@@ -105,11 +108,11 @@ fn close(executor: Executor) -> Result<(), StoreError> {
     if executor.close() { Ok(()) } else { Err(StoreError::Closed) }
 }
 
-/// Starts a task in place of the thread, for a disk in memory: each batch is written as long after it came as the disk
-/// takes to sync, so that a crash in between loses it.
+/// Starts an async task that replaces the storage thread for an in-memory disk. Each batch is
+/// delayed by the disk's sync time, so a crash during that time loses it.
 pub(crate) fn start_task(host: StoreHost, disk: MemoryDisk) -> LogStore {
     let (log, cache) = MemoryLog::open(disk.clone());
-    let (submission, mut commands, room) = Submission::open();
+    let (submission, mut commands, capacity) = Submission::open();
     let shared = Arc::new(Shared::new(log.state(), cache, log.reader(), None));
     let clock = host.clock.clone();
     let spawner = Arc::clone(&host.spawner);
@@ -117,12 +120,12 @@ pub(crate) fn start_task(host: StoreHost, disk: MemoryDisk) -> LogStore {
     spawner.spawn("log", async move {
         let mut batch = Vec::new();
         while let Some(first) = commands.recv().await {
-            let released = gather(first, &mut commands, &mut batch);
+            let released = collect_batch(first, &mut commands, &mut batch);
             clock.sleep(disk.sync_time()).await;
             let closing = executor.run(&mut batch);
-            room.add_permits(released);
+            capacity.add_permits(released);
             if let Some(done) = closing {
-                // A caller that has gone away meanwhile is no failure.
+                // It is not an error if the caller has stopped waiting.
                 let _ = done.send(close(executor));
                 return;
             }
@@ -132,8 +135,9 @@ pub(crate) fn start_task(host: StoreHost, disk: MemoryDisk) -> LogStore {
     LogStore::new(shared, submission)
 }
 
-/// Takes what waits, up to one batch; the permits that it holds.
-fn gather(
+/// Moves queued commands into `batch` up to the batch limits, and returns the number of queue
+/// permits that they hold.
+fn collect_batch(
     first: Command,
     commands: &mut mpsc::Receiver<Command>,
     batch: &mut Vec<Command>,

@@ -1,15 +1,16 @@
-//! How much goes into one message of relayed calls or of their answers.
+//! Size limits for batches of relayed calls and responses.
 
-/// Calls gathered into one message; each message is one write to the connection.
+/// The maximum number of calls per message. Each message is one write to the connection.
 pub(super) const CALLS_PER_BATCH: usize = 256;
-/// Bytes of bodies after which a message is full.
+/// The maximum total size of the bodies in a message with several calls.
 const BYTES_PER_BATCH: usize = 4 << 20;
-/// Largest body: what a message between replicas holds, with room to spare.
+/// The maximum size of one body, which is safely below the peer message size limit.
 pub(super) const BODY_BYTES_MAX: usize = 32 << 20;
-/// Messages on their way before the gatherer waits for the connection.
-pub(super) const BATCHES_ON_THE_WAY: usize = 16;
+/// The maximum number of messages in flight before the sender waits for the connection.
+pub(super) const BATCHES_IN_FLIGHT: usize = 16;
 
-/// How many of `bodies`, by their sizes, go into the next message: at least one, if there is one.
+/// Returns how many of the bodies with the given sizes fit into the next message. The first always
+/// fits.
 pub(super) fn fit(bodies: impl Iterator<Item = usize>) -> usize {
     let mut total = 0_usize;
     bodies
@@ -26,9 +27,8 @@ pub(super) fn fit(bodies: impl Iterator<Item = usize>) -> usize {
 mod tests {
     use super::*;
 
-    /// Without it many large bodies would make a message that no replica takes, and break the stream.
     #[test]
-    fn a_message_is_bounded_in_calls_and_bytes() {
+    fn relay_batch_is_limited_in_calls_and_bytes() {
         assert_eq!(fit([].into_iter()), 0);
         assert_eq!(fit([BODY_BYTES_MAX, 1].into_iter()), 1);
         assert_eq!(fit([1 << 20; 100].into_iter()), 4);

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use super::batch::{BATCHES_ON_THE_WAY, BODY_BYTES_MAX, CALLS_PER_BATCH, fit};
+use super::batch::{BATCHES_IN_FLIGHT, BODY_BYTES_MAX, CALLS_PER_BATCH, fit};
 use crate::{
     context::Context, replica_error::RelayError, replica_id::ReplicaId, responder::Responder,
     transport::Lane, types::ReplicaInfo,
@@ -17,7 +17,7 @@ use crate::{
 type Answer = Result<Bytes, RelayError>;
 
 const STOPPED: &str = "this replica stopped";
-const BROKEN: &str = "the connection to the leader broke";
+const BROKEN: &str = "the connection to the leader was lost";
 
 struct Call {
     body: Bytes,
@@ -25,25 +25,26 @@ struct Call {
     answer: Responder<Answer>,
 }
 
-/// The follower's side: a queue, and one task that owns the stream to the leader.
+/// The follower side of the relay: a call queue and a task that owns the stream to the leader.
 ///
-/// A call is "not sent" until it is handed to an open stream; from then on it may have been carried out, and a
-/// broken stream makes it unknown.
+/// A call counts as not sent until it is written to an open stream. After that it may have been
+/// executed, so a broken stream makes its outcome unknown.
 pub(crate) struct RelayClient {
     context: Arc<Context>,
     queue: mpsc::Sender<Call>,
 }
 
 impl RelayClient {
-    /// A client whose task ends with the replica.
+    /// Starts a relay client whose task runs until the replica stops.
     pub(crate) fn start(context: Arc<Context>) -> Self {
         let (queue, calls) = mpsc::channel(context.config.limits.relayed_calls);
-        let task = carry(Arc::clone(&context), calls);
+        let task = forward_calls(Arc::clone(&context), calls);
         context.raft_tasks.spawn("relay", task);
         Self { context, queue }
     }
 
-    /// Carries `body` to the leader, for which it waits until `deadline` if none is known.
+    /// Forwards `body` to the leader and returns the response. If no leader is known, waits for one
+    /// until `deadline`.
     pub(crate) async fn relay(&self, body: Bytes, deadline: Instant) -> Answer {
         if self.context.stop.is_cancelled() {
             return Err(RelayError::Stopping);
@@ -51,7 +52,7 @@ impl RelayClient {
         if body.len() > BODY_BYTES_MAX {
             return Err(RelayError::NotSent {
                 reason: format!(
-                    "its {} bytes are over the limit of {BODY_BYTES_MAX} bytes",
+                    "its size of {} bytes exceeds the limit of {BODY_BYTES_MAX} bytes",
                     body.len()
                 ),
             });
@@ -59,7 +60,9 @@ impl RelayClient {
         let clock = &self.context.clock;
         let known = clock.timeout_at(deadline, self.wait_for_leader());
         if known.await.map_err(|_| RelayError::NoLeader)? {
-            return Err(RelayError::NotSent { reason: "this replica leads now".to_owned() });
+            return Err(RelayError::NotSent {
+                reason: "this replica has become the leader".to_owned(),
+            });
         }
         let (answer, answered) = Responder::channel();
         let call = Call { body, deadline, answer };
@@ -72,24 +75,24 @@ impl RelayClient {
         match clock.timeout_at(deadline, answered).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(unknown(STOPPED)),
-            Err(_) => Err(unknown("the leader did not answer within the deadline")),
+            Err(_) => Err(unknown("the leader did not respond before the deadline")),
         }
     }
 
-    /// Waits until a leader is known: whether it is this replica.
+    /// Waits until a leader is known, and returns whether it is this replica.
     async fn wait_for_leader(&self) -> bool {
         let mut leadership = self.context.leadership.subscribe();
         let known = leadership.wait_for(|leadership| leadership.leader.is_some());
         match known.await {
             Ok(leadership) => leadership.local,
-            // The context outlives its users.
+            // The channel cannot close, because `self` keeps the context alive.
             Err(_) => false,
         }
     }
 }
 
-/// Moves calls to whoever leads, one stream after another, until the replica stops.
-async fn carry(context: Arc<Context>, mut calls: mpsc::Receiver<Call>) {
+/// Forwards calls to the current leader, reconnecting as needed, until the replica stops.
+async fn forward_calls(context: Arc<Context>, mut calls: mpsc::Receiver<Call>) {
     let mut waiting = Vec::new();
     loop {
         waiting.retain(|call: &Call| !call.answer.is_closed());
@@ -107,7 +110,8 @@ async fn carry(context: Arc<Context>, mut calls: mpsc::Receiver<Call>) {
         let opened = tokio::select! {
             () = context.stop.cancelled() => return,
             opened = open(&context) => opened,
-            // One that is gone lets a stream wait; nothing was sent yet.
+            // Connecting to a dead leader can hang. Nothing was sent yet, so switching leaders is
+            // safe.
             _ = leadership.wait_for(|now| now.leader != leader) => continue,
         };
         match opened {
@@ -128,7 +132,7 @@ async fn open(context: &Context) -> Result<LeaderStream, String> {
     let leadership = *context.leadership.borrow();
     let leader = leadership.leader.ok_or("no leader is known")?;
     if leadership.local {
-        return Err("this replica leads now".to_owned());
+        return Err("this replica has become the leader".to_owned());
     }
     let info = context
         .member(leader.0)
@@ -140,7 +144,7 @@ async fn open(context: &Context) -> Result<LeaderStream, String> {
         Ok(Err(status)) => {
             Err(format!("leader {leader} at {}: {}", info.address, status.message()))
         }
-        Err(_) => Err(format!("leader {leader} at {} does not answer", info.address)),
+        Err(_) => Err(format!("leader {leader} at {} is not responding", info.address)),
     }
 }
 
@@ -150,20 +154,20 @@ async fn connect(
     info: &ReplicaInfo,
 ) -> Result<LeaderStream, tonic::Status> {
     let mut client = context.channels.client(&info.address, Lane::Relay)?;
-    let (outbound, batches) = mpsc::channel(BATCHES_ON_THE_WAY);
+    let (outbound, batches) = mpsc::channel(BATCHES_IN_FLIGHT);
     let first = peer::RelayBatch {
         envelope: Some(context.envelope(leader.0, &info.store_id)),
         calls: Vec::new(),
     };
-    // The channel is empty, so there is room.
+    // The send cannot fail, because the new channel is empty.
     let _ = outbound.try_send(first);
     let replies = client.relay(ReceiverStream::new(batches)).await?.into_inner();
     Ok(LeaderStream { leader, outbound, replies })
 }
 
 impl LeaderStream {
-    /// Carries `waiting` and what follows in `calls` until the stream ends or another replica leads. What is
-    /// left in `waiting` was not sent.
+    /// Sends the calls in `waiting` and then `calls` until the stream ends or the leader changes.
+    /// Calls left in `waiting` were not sent.
     async fn run(
         mut self,
         context: &Arc<Context>,
@@ -173,9 +177,9 @@ impl LeaderStream {
         let mut leadership = context.leadership.subscribe();
         let mut pending = Pending::new(context.config.limits.relayed_calls);
         let reason = loop {
-            let room = pending.room();
+            let capacity = pending.capacity();
             if leadership.borrow_and_update().leader != Some(self.leader) {
-                return self.finish_elsewhere(context, pending);
+                return self.drain_in_background(context, pending);
             }
             tokio::select! {
                 () = context.stop.cancelled() => break STOPPED,
@@ -186,15 +190,16 @@ impl LeaderStream {
                     Some(Ok(batch)) => pending.answer(batch),
                     Some(Err(_)) | None => break BROKEN,
                 },
-                permit = self.outbound.reserve(), if !waiting.is_empty() && room > 0 => {
+                permit = self.outbound.reserve(), if !waiting.is_empty() && capacity > 0 => {
                     let Ok(permit) = permit else {
                         break BROKEN;
                     };
-                    // Taken only now, when the batch surely leaves; more may have come since.
+                    // Calls are dequeued only once the batch can be sent, to include recent
+                    // arrivals.
                     while waiting.len() < CALLS_PER_BATCH && let Ok(call) = calls.try_recv() {
                         waiting.push(call);
                     }
-                    let count = fit(waiting.iter().map(|call| call.body.len())).min(room);
+                    let count = fit(waiting.iter().map(|call| call.body.len())).min(capacity);
                     permit.send(pending.register(waiting.drain(..count), &context.clock));
                 }
                 count = calls.recv_many(waiting, CALLS_PER_BATCH), if waiting.is_empty() => {
@@ -207,12 +212,14 @@ impl LeaderStream {
         answer_all(pending.into_answers(), &unknown(reason));
     }
 
-    /// A leader that has handed over still answers what it was sent before; new calls need not wait for that. One that
-    /// is not heard any more answers nothing, but for what is on its way if it was this replica that stood still.
-    fn finish_elsewhere(self, context: &Arc<Context>, mut pending: Pending) {
+    /// Collects the former leader's outstanding responses in the background, so that new calls need
+    /// not wait. A leader that transferred leadership still responds. For an unreachable leader the
+    /// wait is short, and covers only responses that were in transit while this replica was
+    /// stalled.
+    fn drain_in_background(self, context: &Arc<Context>, mut pending: Pending) {
         let timings = &context.config.timings;
-        let heard = context.leader_contact().is_some_and(|contact| contact <= context.lease());
-        let limit = if heard { timings.hand_over } else { timings.heartbeat };
+        let reachable = context.leader_contact().is_some_and(|contact| contact <= context.lease());
+        let limit = if reachable { timings.hand_over } else { timings.heartbeat };
         let Self { outbound, mut replies, .. } = self;
         drop(outbound);
         let task_context = Arc::clone(context);
@@ -228,12 +235,12 @@ impl LeaderStream {
                 () = task_context.stop.cancelled() => {}
                 _ = task_context.clock.timeout(limit, drained) => {}
             }
-            answer_all(pending.into_answers(), &unknown("another replica leads now"));
+            answer_all(pending.into_answers(), &unknown("the leader changed"));
         });
     }
 }
 
-/// Calls that were sent and not yet answered.
+/// Calls that were sent to the leader and await a response.
 struct Pending {
     limit: usize,
     next_id: u64,
@@ -245,9 +252,9 @@ impl Pending {
         Self { limit, next_id: 1, answers: HashMap::new() }
     }
 
-    fn room(&mut self) -> usize {
+    fn capacity(&mut self) -> usize {
         if self.answers.len() >= self.limit {
-            // Callers whose deadline passed; a late reply finds nobody.
+            // Calls whose callers timed out are dropped, and late replies to them are ignored.
             self.answers.retain(|_, answer| !answer.is_closed());
         }
         self.limit.saturating_sub(self.answers.len())

@@ -5,10 +5,10 @@ use bytes::Bytes;
 
 use crate::replica_id::ReplicaId;
 
-/// Answers calls that other replicas have relayed to this one, the leader.
+/// Handles calls that followers relay to the leader.
 #[async_trait]
 pub trait RelayHandler: Send + Sync + 'static {
-    /// Carries out the call `body` that replica `from` has passed on, and answers within `timeout`. A refusal
-    /// is an answer too: the bytes are the caller's to read.
+    /// Executes the call `body` from replica `from` and responds within `timeout`. Errors must be
+    /// encoded in the returned bytes, which the caller decodes.
     async fn relayed(&self, from: ReplicaId, body: Bytes, timeout: Duration) -> Bytes;
 }

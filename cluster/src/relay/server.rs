@@ -11,19 +11,18 @@ use super::{
 };
 use crate::{context::Context, replica_id::ReplicaId};
 
-/// Serves one follower's stream: each call in a task of its own, as many at once as the limits allow.
+/// Serves one follower's relay stream. Each call runs in its own task, up to the concurrency limit.
 pub(crate) async fn serve(
     context: Arc<Context>,
     handler: Arc<dyn RelayHandler>,
     mut batches: Streaming<peer::RelayBatch>,
 ) -> Result<impl Stream<Item = Result<peer::RelayReplyBatch, Status>> + Send + 'static, Status> {
-    let first = batches
-        .next()
-        .await
-        .ok_or_else(|| Status::invalid_argument("a relay stream without a first message"))??;
+    let first = batches.next().await.ok_or_else(|| {
+        Status::invalid_argument("the relay stream ended before its first message")
+    })??;
     let from = ReplicaId(context.admit(first.envelope.as_ref())?);
     let limit = context.config.limits.relayed_calls;
-    let (replies, gathered) = mpsc::channel(limit);
+    let (replies, reply_queue) = mpsc::channel(limit);
     let follower = Follower {
         from,
         permits: Arc::new(Semaphore::new(limit)),
@@ -32,10 +31,10 @@ pub(crate) async fn serve(
         context: Arc::clone(&context),
     };
     context.raft_tasks.spawn("relay stream", follower.read(first.calls, batches));
-    Ok(gather(gathered))
+    Ok(batch_replies(reply_queue))
 }
 
-/// One follower's calls.
+/// The leader's state for one follower's relay stream.
 struct Follower {
     from: ReplicaId,
     permits: Arc<Semaphore>,
@@ -50,7 +49,7 @@ impl Follower {
         loop {
             self.wait_for_first_quorum().await;
             for call in calls {
-                // A follower that sends more than it was allowed waits, and with it its connection.
+                // Waiting for a permit applies backpressure to a follower that exceeds the limit.
                 let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else {
                     return;
                 };
@@ -68,13 +67,14 @@ impl Follower {
         }
     }
 
-    /// Followers know a new leader before their answers reach it. A call that is refused in that moment waits for a whole
-    /// backoff, because the follower sees no further change of leader.
+    /// Waits until a newly elected leader has its first quorum acknowledgment. Followers learn of
+    /// the leader earlier, and a call rejected in that window would wait for a full backoff,
+    /// because the follower sees no further leader change.
     async fn wait_for_first_quorum(&self) {
         let mut leadership = self.context.leadership.subscribe();
         if leadership.borrow().just_elected {
             let answered = leadership.wait_for(|leadership| !leadership.just_elected);
-            // Without a quorum the calls are refused.
+            // If no quorum responds in time, the calls are rejected.
             let _ = self.context.clock.timeout(self.context.lease(), answered).await;
         }
     }
@@ -84,7 +84,7 @@ impl Follower {
         if !self.context.leadership.borrow().local {
             let refusal =
                 peer::RelayReply { id: call.id, not_leader: true, body: bytes::Bytes::new() };
-            // If the stream has ended, the follower knows that its calls are lost.
+            // The send fails only if the stream has ended, which the follower detects itself.
             let _ = replies.send(refusal).await;
             return;
         }
@@ -93,12 +93,12 @@ impl Follower {
         self.context.outer_tasks.spawn("relayed call", async move {
             let timeout = Duration::from_millis(call.timeout_ms.into());
             let answered = clock.timeout(timeout, handler.relayed(from, call.body, timeout));
-            // Nobody waits any more for an answer that is late.
+            // A late response is dropped, because the caller has already timed out.
             if let Ok(body) = answered.await {
                 if body.len() > BODY_BYTES_MAX {
                     tracing::error!(
                         bytes = body.len(),
-                        "the answer to a relayed call is too large to carry"
+                        "dropping the response to a relayed call because it is too large"
                     );
                     return;
                 }
@@ -110,8 +110,8 @@ impl Follower {
     }
 }
 
-/// Replies that are ready together leave together.
-fn gather(
+/// Batches the replies that are ready into messages.
+fn batch_replies(
     replies: mpsc::Receiver<peer::RelayReply>,
 ) -> impl Stream<Item = Result<peer::RelayReplyBatch, Status>> + Send + 'static {
     futures::stream::unfold((replies, Vec::new()), |(mut replies, mut waiting)| async move {

@@ -8,14 +8,14 @@ use std::{
 use super::header::Header;
 use crate::{directory::create_file, error::StoreError, state_machine::StateSnapshot};
 
-/// zstd's fastest ordinary level: a snapshot competes with writes for the processor.
+/// zstd's fastest regular level, because building a snapshot competes with writes for CPU.
 const COMPRESSION_LEVEL: i32 = 1;
-/// Written bytes are forced to the disk every so often, so that the last sync is short and the log's own syncs
+/// The snapshot file is synced after this many bytes, so that the final sync is short and log syncs
 /// never wait for a whole snapshot.
 const SYNC_EVERY_BYTES: u64 = 4 * 1024 * 1024;
 const BUFFER_BYTES: usize = 256 * 1024;
 
-/// Writes a snapshot file to `path` and syncs it; its name is not synced yet.
+/// Writes a snapshot file to `path` and syncs it. The directory entry is not synced.
 pub(super) fn write_snapshot(
     path: &Path,
     mut header: Header,
@@ -32,7 +32,7 @@ pub(super) fn write_snapshot(
 
 fn write_body(file: &File, head: &[u8], image: &dyn StateSnapshot) -> io::Result<(u64, [u8; 32])> {
     let mut out = BodyWriter { file, hasher: blake3::Hasher::new(), bytes: 0, unsynced: 0 };
-    // The place of the header, which is known once the body is.
+    // This header is a placeholder until the body's size and hash are known.
     out.file.write_all(head)?;
     let mut encoder = zstd::Encoder::new(&mut out, COMPRESSION_LEVEL)?;
     {

@@ -15,13 +15,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use super::header::{Header, HeaderFault, MAGIC, PREFIX_BYTES};
 use crate::{directory::sync_directory, error::StoreError, types::SnapshotMeta};
 
-/// Bytes read or sent at once.
+/// The chunk size for reading and sending a snapshot.
 const CHUNK_BYTES: usize = 512 * 1024;
-/// Chunks read ahead of the network.
+/// The maximum number of chunks that are read ahead of the network.
 const CHUNKS_AHEAD_MAX: usize = 4;
 
-/// A snapshot file whose every byte was checked. It stays readable while a handle lives, also after its name
-/// was removed. Clones share it.
+/// A shared handle to a fully verified snapshot file. The file stays readable while a handle
+/// exists, even after it is unlinked.
 #[derive(Clone)]
 pub(crate) struct SnapshotFile(Arc<Inner>);
 
@@ -34,12 +34,12 @@ struct Inner {
 
 struct Name {
     path: PathBuf,
-    /// Not one of the replica's snapshots yet: removed with the last handle.
+    /// Whether the file is temporary, in which case dropping the last handle deletes it.
     temporary: bool,
 }
 
 impl SnapshotFile {
-    /// Opens `path` and checks all of it. Blocks for as long as reading it takes.
+    /// Opens `path` and verifies the whole file. This call blocks while it reads.
     pub(crate) fn verify(path: &Path, temporary: bool) -> Result<Self, StoreError> {
         let file = File::open(path).map_err(StoreError::io("open", path))?;
         let header = read_header(path, &file)?;
@@ -54,32 +54,32 @@ impl SnapshotFile {
         Ok(snapshot)
     }
 
-    /// What it covers.
+    /// Returns the last log ID and the membership that the snapshot covers.
     pub(crate) fn meta(&self) -> &SnapshotMeta {
         &self.0.header.meta
     }
 
-    /// The group that it belongs to.
+    /// Returns the ID of the group that the snapshot belongs to.
     pub(crate) fn cluster_id(&self) -> &str {
         &self.0.header.cluster_id
     }
 
-    /// The feature level whose proposals its state may hold.
+    /// Returns the highest feature level that the snapshot's state may use.
     pub(crate) fn feature_level(&self) -> u32 {
         self.0.header.feature_level
     }
 
-    /// The format of the file.
+    /// Returns the file's format version.
     pub(crate) fn format_version(&self) -> u32 {
         self.0.header.format_version
     }
 
-    /// BLAKE3 of its body as it lies in the file.
+    /// Returns the BLAKE3 hash of the compressed body.
     pub(crate) fn body_hash(&self) -> [u8; 32] {
         self.0.header.body_hash
     }
 
-    /// The size of the file.
+    /// Returns the file's size in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.0.body_offset + self.0.header.body_bytes
     }
@@ -88,19 +88,18 @@ impl SnapshotFile {
         self.name().path.clone()
     }
 
-    /// Received, and not one of the replica's snapshots yet.
+    /// Returns whether the file has not yet been adopted into the snapshot store.
     pub(crate) fn is_temporary(&self) -> bool {
         self.name().temporary
     }
 
-    /// The image as the state machine wrote it. Blocks.
+    /// Returns a blocking reader for the decompressed state.
     pub(crate) fn read_image(&self) -> io::Result<impl Read + use<>> {
         let body = Section { snapshot: self.clone(), offset: self.0.body_offset };
         zstd::Decoder::new(body)
     }
 
-    /// The whole file in chunks, header first, as another replica receives it; read on a thread of its own, a few
-    /// chunks ahead.
+    /// Streams the whole file in chunks, header first. A dedicated thread reads a few chunks ahead.
     pub(crate) fn chunks(
         &self,
         spawner: &dyn Spawner,
@@ -129,7 +128,7 @@ impl SnapshotFile {
         Ok(ReceiverStream::new(receiver))
     }
 
-    /// Gives the file its final name, durably.
+    /// Renames the file to its final name and syncs the directory.
     pub(super) fn rename(&self, path: &Path) -> Result<(), StoreError> {
         let mut name = self.name();
         fs::rename(&name.path, path).map_err(StoreError::io("rename a snapshot to", path))?;
@@ -181,13 +180,14 @@ impl Drop for Inner {
         if name.temporary
             && let Err(error) = fs::remove_file(&name.path)
         {
-            // The next start removes it.
-            tracing::warn!(path = %name.path.display(), %error, "cannot remove a received snapshot");
+            // Leftover temporary files are deleted at the next startup.
+            tracing::warn!(path = %name.path.display(), %error, "cannot remove a temporary snapshot file");
         }
     }
 }
 
-/// Reads a file from `offset` on, without a cursor of the file's own.
+/// Reads a snapshot file from `offset` with positional reads, so that readers do not share a
+/// cursor.
 struct Section {
     snapshot: SnapshotFile,
     offset: u64,
@@ -201,7 +201,7 @@ impl Read for Section {
     }
 }
 
-/// Whether `bytes` could be the beginning of a snapshot file.
+/// Returns whether `bytes` could be the start of a snapshot file.
 pub(crate) fn begins_as_snapshot(bytes: &[u8]) -> bool {
     let length = bytes.len().min(MAGIC.len());
     bytes[..length] == MAGIC[..length]
@@ -209,7 +209,7 @@ pub(crate) fn begins_as_snapshot(bytes: &[u8]) -> bool {
 
 fn read_header(path: &Path, file: &File) -> Result<Header, StoreError> {
     let cut = |error: io::Error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => StoreError::damaged(path, "it is cut short"),
+        io::ErrorKind::UnexpectedEof => StoreError::damaged(path, "it is truncated"),
         _ => StoreError::io("read", path)(error),
     };
     let mut prefix = [0; PREFIX_BYTES];
@@ -220,7 +220,7 @@ fn read_header(path: &Path, file: &File) -> Result<Header, StoreError> {
     Header::decode(&prefix, &header).map_err(refuse)
 }
 
-/// A fault of the head of `path` as an error.
+/// Converts a fault in the header of `path` to a store error.
 pub(super) fn refusal(path: &Path, fault: HeaderFault) -> StoreError {
     match fault {
         HeaderFault::Damaged(what) => StoreError::damaged(path, what),

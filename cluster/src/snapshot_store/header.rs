@@ -7,20 +7,21 @@ use crate::{
     types::SnapshotMeta,
 };
 
-/// The layout of a file: magic, length of the header (u32, little-endian), BLAKE3 of the header, the header
-/// (`SnapshotHeader`), the body (the state machine's image, zstd).
+/// The magic bytes of a snapshot file. They are followed by the header length (`u32`,
+/// little-endian), the header's BLAKE3 hash, the `SnapshotHeader`, and the zstd-compressed state.
 pub(super) const MAGIC: &[u8; 8] = b"NAVSNAP\n";
 const HASH_BYTES: usize = 32;
-/// Bytes before the header itself.
+/// The size of the magic bytes, length and hash that precede the header.
 pub(super) const PREFIX_BYTES: usize = MAGIC.len() + 4 + HASH_BYTES;
-/// A header holds a membership: a few hundred bytes for each replica.
+/// The maximum header size. A real header needs only a few hundred bytes per replica.
 const HEADER_BYTES_MAX: usize = 1024 * 1024;
 
-/// The format written here, and the oldest reader that understands it.
+/// The snapshot format version that this binary writes, and the oldest reader version that can read
+/// it.
 const FORMAT_VERSION: u32 = 1;
 const MINIMUM_READER_VERSION: u32 = 1;
 
-/// The head of a snapshot file.
+/// The header of a snapshot file.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Header {
     pub(super) format_version: u32,
@@ -31,16 +32,16 @@ pub(super) struct Header {
     pub(super) body_hash: [u8; HASH_BYTES],
 }
 
-/// Why a head is refused.
+/// The reason why a snapshot header was rejected.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum HeaderFault {
     Damaged(String),
-    /// It asks for a reader of this version at least.
+    /// The file requires a reader of at least this format version.
     Newer(u32),
 }
 
 impl Header {
-    /// A header before its body is known, of exactly the size that it will have.
+    /// Creates a placeholder header with the same encoded size as the final header.
     pub(super) fn open(meta: SnapshotMeta, cluster_id: String, feature_level: u32) -> Self {
         Self {
             format_version: FORMAT_VERSION,
@@ -52,7 +53,7 @@ impl Header {
         }
     }
 
-    /// Everything before the body.
+    /// Encodes the prefix and the header, which precede the body.
     pub(super) fn encode(&self) -> Vec<u8> {
         let header = peer::SnapshotHeader {
             format_version: self.format_version,
@@ -72,31 +73,32 @@ impl Header {
         head
     }
 
-    /// The length of the header that follows a prefix.
+    /// Checks the magic bytes in `prefix` and returns the length of the header.
     pub(super) fn length(prefix: &[u8; PREFIX_BYTES]) -> Result<usize, HeaderFault> {
         let (magic, rest) = prefix.split_at(MAGIC.len());
         if magic != MAGIC {
-            return Err(damaged("it does not begin as a snapshot does"));
+            return Err(damaged("it has no snapshot header"));
         }
         let length = rest.first_chunk::<4>().copied().unwrap_or_default();
         usize::try_from(u32::from_le_bytes(length))
             .ok()
             .filter(|&length| length <= HEADER_BYTES_MAX)
-            .ok_or_else(|| damaged("its header is longer than any"))
+            .ok_or_else(|| damaged("its header exceeds the maximum size"))
     }
 
-    /// Checks and decodes the header after its prefix.
+    /// Verifies the header against the hash in `prefix` and decodes it.
     pub(super) fn decode(prefix: &[u8; PREFIX_BYTES], bytes: &[u8]) -> Result<Self, HeaderFault> {
         if prefix[PREFIX_BYTES - HASH_BYTES..] != *blake3::hash(bytes).as_bytes() {
             return Err(damaged("its header does not match its hash"));
         }
-        let undecodable = |error: String| HeaderFault::Damaged(format!("its header: {error}"));
+        let undecodable =
+            |error: String| HeaderFault::Damaged(format!("its header is invalid: {error}"));
         let header =
             peer::SnapshotHeader::decode(bytes).map_err(|error| undecodable(error.to_string()))?;
         if header.minimum_reader_version > FORMAT_VERSION {
             return Err(HeaderFault::Newer(header.minimum_reader_version));
         }
-        let meta = header.meta.ok_or_else(|| damaged("it does not say what it covers"))?;
+        let meta = header.meta.ok_or_else(|| damaged("its header has no snapshot metadata"))?;
         let meta = decode_snapshot_meta(meta).map_err(|error| undecodable(error.to_string()))?;
         let body_hash = header.body_blake3.as_ref().try_into();
         Ok(Self {
@@ -109,7 +111,7 @@ impl Header {
         })
     }
 
-    /// The newest format that this program reads.
+    /// Returns the newest snapshot format version that this binary can read.
     pub(super) fn supported_version() -> u32 {
         FORMAT_VERSION
     }

@@ -6,7 +6,7 @@ use prost::Message as _;
 use super::header::{Header, MAGIC, PREFIX_BYTES};
 use crate::saved_snapshot::SavedSnapshot;
 
-/// Magic, length and hash before a header, all of them right.
+/// Returns a valid prefix (magic bytes, length and hash) for `header`.
 fn prefix(header: &[u8]) -> Vec<u8> {
     let length = u32::try_from(header.len()).unwrap().to_le_bytes();
     [&MAGIC[..], &length, blake3::hash(header).as_bytes()].concat()
@@ -32,9 +32,8 @@ fn meta() -> navarch_proto::peer::SnapshotHeader {
     }
 }
 
-/// Without it a leader's snapshot, or a file that a person restores from, could end the replica that reads it.
 #[test]
-fn fuzz_headers_are_read_or_refused() {
+fn fuzz_decoded_snapshot_headers_round_trip() {
     Target::message("snapshot-header").seed(meta().encode_to_vec()).check(|encoded| {
         let prefix: [u8; PREFIX_BYTES] = prefix(encoded).try_into().unwrap();
         let _ = Header::length(&prefix);
@@ -46,9 +45,8 @@ fn fuzz_headers_are_read_or_refused() {
     });
 }
 
-/// Without it a wrong size in the head of a file could be believed.
 #[test]
-fn fuzz_saved_snapshots_are_opened_or_refused() {
+fn fuzz_opened_snapshot_files_report_their_true_size() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("saved");
     Target::message("saved-snapshot").cases(400).seed(meta().encode_to_vec()).check(|encoded| {
@@ -56,7 +54,7 @@ fn fuzz_saved_snapshots_are_opened_or_refused() {
         fs::write(&path, file).unwrap();
         if let Ok(saved) = SavedSnapshot::open(&path) {
             assert_eq!(saved.info().bytes, fs::metadata(&path).unwrap().len());
-            // The body is no zstd: it says so when it is read.
+            // The body is not valid zstd, so reading it must fail.
             let read =
                 saved.image().and_then(|mut image| std::io::copy(&mut image, &mut std::io::sink()));
             assert!(read.is_err());

@@ -1,15 +1,15 @@
-//! Snapshots: files of our own, verified before a byte of them is used.
+//! Snapshot files, which are fully verified before use.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `header` | the head of a file: what it covers, who can read it, the hash of its body |
-//! | `file` | [`SnapshotFile`]: a verified file, to install from or to send |
-//! | `build` | from an image to a file |
-//! | `receive` | from the leader to a file |
-//! | `store` | [`SnapshotStore`]: the directory, the newest snapshot, the removal of old ones |
+//! | `header` | the file header: log position, format version and body hash |
+//! | `file` | [`SnapshotFile`]: a verified file to install or send |
+//! | `build` | writes a state snapshot to a file |
+//! | `receive` | receives a snapshot from the leader |
+//! | `store` | [`SnapshotStore`]: tracks the newest snapshot and deletes old ones |
 //!
-//! A file is written under a temporary name, synced, renamed, and its directory synced: under its final name
-//! it is whole. Bit rot is what the hash is for.
+//! A file is written under a temporary name, synced and renamed, and then its directory is synced.
+//! A file with a final name is therefore complete. The hash detects bit rot.
 
 mod build;
 mod file;

@@ -14,13 +14,13 @@ use super::{
 };
 use crate::{directory::create_file, error::StoreError};
 
-/// Chunks that may wait for the disk; the sender waits beyond.
+/// The maximum number of chunks queued for the disk before the sender must wait.
 const CHUNKS_WAITING_MAX: usize = 4;
-/// As for a snapshot that is built here.
+/// The file is synced after this many bytes, so that the final sync is short.
 const SYNC_EVERY_BYTES: u64 = 4 * 1024 * 1024;
 
-/// A snapshot on its way in: chunks go to a temporary file on a thread of its own. Dropped before
-/// [`SnapshotReceiver::finish`], it leaves nothing behind.
+/// Receives a snapshot into a temporary file on a dedicated thread. Dropping the receiver before
+/// [`SnapshotReceiver::finish`] deletes the file.
 #[derive(Debug)]
 pub(crate) struct SnapshotReceiver {
     chunks: mpsc::Sender<Arrival>,
@@ -44,10 +44,10 @@ impl SnapshotReceiver {
         let receiving = async move {
             let received = receive(&path, cluster_id.as_deref(), arrivals).await;
             if received.is_err() {
-                // It may never have been created, and the next start removes it.
+                // Errors are ignored, because the file may not exist and startup deletes leftovers.
                 let _ = fs::remove_file(&path);
             }
-            // A caller that has gone away drops the file, which removes it.
+            // If the caller has stopped waiting, the snapshot is dropped, which deletes the file.
             let _ = sender.send(received);
         };
         spawner
@@ -56,7 +56,7 @@ impl SnapshotReceiver {
         Ok(Self { chunks, outcome })
     }
 
-    /// Takes the next bytes of the file; waits while the disk is behind.
+    /// Writes the next chunk of the file, waiting if the disk queue is full.
     pub(crate) async fn write(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         match self.chunks.send(Arrival::Chunk(chunk)).await {
             Ok(()) => Ok(()),
@@ -64,7 +64,7 @@ impl SnapshotReceiver {
         }
     }
 
-    /// All bytes have come: checks them. What it returns may be installed.
+    /// Completes the transfer and returns the verified snapshot, ready to install.
     pub(crate) async fn finish(mut self) -> Result<SnapshotFile, StoreError> {
         if self.chunks.send(Arrival::End).await.is_err() {
             return Err(self.failure().await);
@@ -90,7 +90,7 @@ async fn receive(
         match arrivals.recv().await {
             Some(Arrival::Chunk(chunk)) => incoming.take(&chunk)?,
             Some(Arrival::End) => break,
-            None => return Err(refused("its sender stopped before the end")),
+            None => return Err(refused("the sender aborted the transfer")),
         }
     }
     incoming.file.sync_all().map_err(StoreError::io("sync", path))?;
@@ -105,13 +105,13 @@ async fn receive(
     }
 }
 
-/// The file so far.
+/// A partly received snapshot file.
 struct Incoming<'a> {
     path: &'a Path,
     file: File,
-    /// The beginning, until the header is complete.
+    /// The bytes received so far, buffered until the header is complete.
     head: Vec<u8>,
-    /// The size of the whole file, once its header is known.
+    /// The total file size, once the header has been received.
     size: Option<u64>,
     bytes: u64,
     unsynced: u64,
@@ -129,16 +129,17 @@ impl<'a> Incoming<'a> {
         })
     }
 
-    /// Writes `chunk`; refuses more bytes than the header announced, so that no sender fills the disk.
+    /// Writes `chunk`. Bytes beyond the size in the header are rejected, so that a sender cannot
+    /// fill the disk.
     fn take(&mut self, chunk: &[u8]) -> Result<(), StoreError> {
         if self.size.is_none() {
             self.head.extend_from_slice(chunk);
             self.size =
-                announced(&self.head).map_err(|fault| as_refusal(refusal(self.path, fault)))?;
+                declared_size(&self.head).map_err(|fault| as_refusal(refusal(self.path, fault)))?;
         }
         self.bytes += chunk.len() as u64;
         if self.size.is_some_and(|size| self.bytes > size) {
-            return Err(refused("it is longer than its header says"));
+            return Err(refused("it exceeds the size declared in its header"));
         }
         let mut file = &self.file;
         file.write_all(chunk).map_err(StoreError::io("write", self.path))?;
@@ -151,8 +152,8 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// The size of a file that begins with `head`, if all of its header is there.
-fn announced(head: &[u8]) -> Result<Option<u64>, super::header::HeaderFault> {
+/// Returns the file size declared in `head`, or `None` if the header is still incomplete.
+fn declared_size(head: &[u8]) -> Result<Option<u64>, super::header::HeaderFault> {
     let Some((prefix, rest)) = head.split_first_chunk::<PREFIX_BYTES>() else {
         return Ok(None);
     };
@@ -168,7 +169,7 @@ fn refused(what: impl Into<String>) -> StoreError {
     StoreError::SnapshotRefused { what: what.into() }
 }
 
-/// What would be damage of a file of ours is a reason to refuse one that was sent.
+/// Converts a damage error to a rejected transfer, because the local data is not at fault.
 fn as_refusal(error: StoreError) -> StoreError {
     match error {
         StoreError::Damaged { what, .. } => refused(what),

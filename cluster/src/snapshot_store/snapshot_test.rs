@@ -46,9 +46,8 @@ fn files(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Without it a restart would lose the state that the purged log no longer holds.
 #[test]
-fn a_built_snapshot_is_found_and_read_after_a_reopen() {
+fn built_snapshot_is_readable_after_reopen() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
     assert!(store.newest().is_none());
@@ -64,9 +63,8 @@ fn a_built_snapshot_is_found_and_read_after_a_reopen() {
     }
 }
 
-/// Without it snapshots would fill the disk; or the one that is being sent would vanish under its reader.
 #[test]
-fn the_newest_two_are_kept_and_an_open_one_stays_readable() {
+fn store_keeps_two_newest_snapshots_and_open_handles_stay_readable() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
     let first = store.build(meta(1), &image()).unwrap();
@@ -79,9 +77,8 @@ fn the_newest_two_are_kept_and_an_open_one_stays_readable() {
     assert_eq!(read_image(&mut reader).unwrap(), image().0);
 }
 
-/// Without it a flipped bit in a snapshot would become a flipped bit in the fleet's state.
 #[test]
-fn every_damage_is_refused_with_what_to_do() {
+fn damaged_snapshot_is_rejected_with_recovery_advice() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path()).unwrap();
     store.build(meta(12), &image()).unwrap();
@@ -108,9 +105,8 @@ fn every_damage_is_refused_with_what_to_do() {
     open(directory.path()).unwrap();
 }
 
-/// Without it a crash while a snapshot is written would leave a file that passes for one, or fills the disk.
 #[test]
-fn leftovers_of_a_crash_are_cleared() {
+fn temporary_snapshot_files_are_deleted_on_open() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path()).unwrap());
     fs::write(directory.path().join("snapshots/7.tmp"), b"half").unwrap();
@@ -119,9 +115,8 @@ fn leftovers_of_a_crash_are_cleared() {
     assert!(files(directory.path()).is_empty());
 }
 
-/// Without it an older program would read a newer one's snapshot wrongly.
 #[test]
-fn a_snapshot_for_newer_readers_is_refused() {
+fn snapshot_in_newer_format_is_rejected() {
     use navarch_proto::peer;
     use prost::Message as _;
     let header =
@@ -155,9 +150,8 @@ async fn deliver(chunks: &[Bytes], to: &SnapshotStore) -> Result<SnapshotFile, S
     receiver.finish().await
 }
 
-/// Without it a replica could not catch up once the leader has purged its log.
 #[tokio::test]
-async fn a_snapshot_travels_whole_and_becomes_the_receivers_own() {
+async fn transferred_snapshot_is_intact_and_persists_once_adopted() {
     let (leader, follower) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let from = open(leader.path()).unwrap();
     from.build(meta(12), &image()).unwrap();
@@ -172,9 +166,8 @@ async fn a_snapshot_travels_whole_and_becomes_the_receivers_own() {
     assert_eq!(read_image(&mut reader).unwrap(), image().0);
 }
 
-/// Without it a torn, altered or endless transfer could be installed, or stay behind on the disk.
 #[tokio::test]
-async fn a_bad_transfer_is_refused_and_leaves_nothing() {
+async fn invalid_snapshot_transfer_is_rejected_and_leaves_no_file() {
     let (leader, follower) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let from = open(leader.path()).unwrap();
     from.build(meta(12), &image()).unwrap();
@@ -189,16 +182,15 @@ async fn a_bad_transfer_is_refused_and_leaves_nothing() {
         assert!(matches!(error, StoreError::SnapshotRefused { .. }), "{error}");
         assert!(files(follower.path()).is_empty());
     }
-    // Complete, but never installed.
+    // A complete snapshot that is never installed must also be deleted.
     let received = deliver(&[Bytes::from(whole)], &to).await.unwrap();
     assert_eq!(files(follower.path()).len(), 1);
     drop(received);
     assert!(files(follower.path()).is_empty());
 }
 
-/// Without it a replica could be given the state of another cluster.
 #[tokio::test]
-async fn a_snapshot_of_another_cluster_is_refused() {
+async fn snapshot_from_another_cluster_is_rejected() {
     let (leader, follower) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let from = open(leader.path()).unwrap();
     from.build(meta(12), &image()).unwrap();

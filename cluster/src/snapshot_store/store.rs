@@ -21,24 +21,25 @@ use crate::{
 
 const PREFIX: &str = "snapshot-";
 const TEMPORARY_SUFFIX: &str = ".tmp";
-/// The newest, and the one before it.
+/// The number of most recent snapshots to retain.
 const SNAPSHOTS_KEPT: usize = 2;
 
-/// The snapshots of one replica.
+/// The snapshot directory of one replica.
 #[derive(Debug)]
 pub(crate) struct SnapshotStore {
     directory: PathBuf,
     identity: Arc<IdentityFile>,
     newest: Mutex<Option<SnapshotFile>>,
-    /// One adoption at a time; apart from `newest`, so that nobody who asks for that one waits for the disk.
+    /// Serializes adoptions. It is separate from the lock on `newest`, so that readers never wait
+    /// for the disk.
     adopting: Mutex<()>,
-    /// Makes temporary names differ.
+    /// A counter that makes temporary file names unique.
     temporaries: AtomicU64,
 }
 
 impl SnapshotStore {
-    /// Opens or creates the directory, clears what was left half-written, and verifies the newest snapshot.
-    /// Blocks for as long as reading it takes.
+    /// Opens or creates the snapshot directory, deletes temporary files, and verifies the newest
+    /// snapshot. This call blocks while it reads.
     pub(crate) fn open(
         data_directory: &Path,
         identity: Arc<IdentityFile>,
@@ -72,25 +73,26 @@ impl SnapshotStore {
         })
     }
 
-    /// The snapshot that covers the most.
+    /// Returns the snapshot with the highest last log ID.
     pub(crate) fn newest(&self) -> Option<SnapshotFile> {
         self.lock().clone()
     }
 
-    /// Writes `image` as the snapshot of everything up to `meta`. Blocks for as long as that takes.
+    /// Writes `image` as a snapshot that covers the log up to `meta`, and adds it to the store.
+    /// This call blocks.
     pub(crate) fn build(
         &self,
         meta: SnapshotMeta,
         image: &dyn StateSnapshot,
     ) -> Result<SnapshotFile, StoreError> {
-        let snapshot = self.write_apart(meta, image)?;
+        let snapshot = self.write_temporary(meta, image)?;
         self.adopt(&snapshot)?;
         Ok(snapshot)
     }
 
-    /// Writes `image` as a file that is none of the replica's own: it goes with its last handle. Blocks for as
-    /// long as that takes.
-    pub(crate) fn write_apart(
+    /// Writes `image` to a temporary snapshot file, which is deleted when its last handle is
+    /// dropped. This call blocks.
+    pub(crate) fn write_temporary(
         &self,
         meta: SnapshotMeta,
         image: &dyn StateSnapshot,
@@ -101,33 +103,34 @@ impl SnapshotStore {
         let written =
             write_snapshot(&path, header, image).and_then(|()| SnapshotFile::verify(&path, true));
         if written.is_err() {
-            // The next start removes what cannot be removed now.
+            // If the removal fails, the file is deleted at the next startup.
             let _ = fs::remove_file(&path);
         }
         written
     }
 
-    /// Begins to take a snapshot from the leader.
+    /// Starts receiving a snapshot from the leader.
     pub(crate) fn receive(&self, spawner: &dyn Spawner) -> Result<SnapshotReceiver, StoreError> {
         let cluster_id = self.identity.get().cluster_id;
         SnapshotReceiver::start(self.temporary_path(), cluster_id, spawner)
     }
 
-    /// Makes `snapshot` one of the replica's own, durably, and removes those that it makes needless. Blocks.
+    /// Durably adds `snapshot` to the store and deletes older snapshots beyond the retention limit.
+    /// This call blocks.
     pub(crate) fn adopt(&self, snapshot: &SnapshotFile) -> Result<(), StoreError> {
         let _adopting = self.adopting.lock().unwrap_or_else(PoisonError::into_inner);
         if snapshot.is_temporary() {
             snapshot.rename(&self.final_path(snapshot.meta()))?;
         }
-        self.show(snapshot);
+        self.record_newest(snapshot);
         for (_, path) in complete(&self.directory)?.into_iter().skip(SNAPSHOTS_KEPT) {
             fs::remove_file(&path).map_err(StoreError::io("remove", &path))?;
         }
         Ok(())
     }
 
-    /// Makes `snapshot` the newest, unless a newer one came first.
-    fn show(&self, snapshot: &SnapshotFile) {
+    /// Records `snapshot` as the newest, unless the store already has a newer one.
+    fn record_newest(&self, snapshot: &SnapshotFile) {
         let mut newest = self.lock();
         let covered = newest.as_ref().map(|newest| newest.meta().last_log_id);
         if covered <= Some(snapshot.meta().last_log_id) {
@@ -155,7 +158,7 @@ impl SnapshotStore {
     }
 }
 
-/// All complete snapshots, the newest first.
+/// Lists all complete snapshots, newest first.
 fn complete(directory: &Path) -> Result<Vec<(LogId, PathBuf)>, StoreError> {
     let paths = list(directory)?.into_iter();
     let mut found: Vec<_> = paths.filter_map(|path| Some((parse_name(&path)?, path))).collect();

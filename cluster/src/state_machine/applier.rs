@@ -25,22 +25,23 @@ use crate::{
     fatal::FatalHook,
     snapshot_store::{SnapshotFile, SnapshotStore},
     types::{
-        Answer, Carried, Entry, LeaderId, LogId, ReplicaInfo, SnapshotMeta, StoredMembership,
-        TypeConfig,
+        Answer, Entry, LeaderId, LogEntryPayload, LogId, ReplicaInfo, SnapshotMeta,
+        StoredMembership, TypeConfig,
     },
 };
 
-/// Entries applied before the view is published and their proposers are answered.
+/// The maximum number of entries applied before the state is published and responses are sent.
 const BATCH_ENTRIES_MAX: usize = 1_024;
 
-/// Drives a [`StateMachine`] as openraft demands. What was applied, the membership and the state always belong
-/// together: all three change in one call, and a snapshot takes all three at once.
+/// Adapts a [`StateMachine`] to openraft. The applied log ID, the membership and the state are
+/// always updated and snapshotted together.
 pub(crate) struct Applier {
-    /// Away while a thread installs a snapshot into it.
+    /// The state machine, or `None` while another thread installs a snapshot into it.
     machine: Exclusive<Option<Box<dyn StateMachine>>>,
     applied: Option<LogId>,
     membership: StoredMembership,
-    /// Where the level of the state is published, and the highest that it may have.
+    /// The shared cell that publishes the state's feature level, which must not exceed
+    /// `highest_level`.
     level: Arc<AtomicU32>,
     highest_level: u32,
     snapshots: Arc<SnapshotStore>,
@@ -49,7 +50,7 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// The state in `machine` is empty: the newest snapshot and the log after it are applied by openraft.
+    /// Wraps an empty `machine`. openraft then installs the newest snapshot and replays the log.
     pub(crate) fn new(
         machine: Box<dyn StateMachine>,
         (level, highest_level): (Arc<AtomicU32>, u32),
@@ -73,7 +74,7 @@ impl Applier {
         self.machine.get().as_mut().ok_or(StoreError::Closed)
     }
 
-    /// The state, what was applied and the membership as they are now, to be written elsewhere.
+    /// Captures the current state, applied log ID and membership for writing on another thread.
     pub(crate) fn snapshot_job(&mut self) -> SnapshotJob {
         let image = self.machine().ok().map(|machine| machine.image());
         SnapshotJob {
@@ -91,9 +92,9 @@ impl Applier {
     fn apply_entry(&mut self, entry: Entry) -> Result<Answer, io::Error> {
         let log_id = entry.log_id;
         let answer = match entry.payload {
-            Carried::Blank => Bytes::new(),
-            Carried::Normal(payload) => self.apply_payload(log_id.index, &payload.0)?,
-            Carried::Membership(membership) => {
+            LogEntryPayload::Blank => Bytes::new(),
+            LogEntryPayload::Normal(payload) => self.apply_payload(log_id.index, &payload.0)?,
+            LogEntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(log_id), membership);
                 Bytes::new()
             }
@@ -109,7 +110,8 @@ impl Applier {
         let outcome = outcome.unwrap_or_else(|_| Err(ApplyFault::new("apply panicked")));
         let outcome = outcome.and_then(|answer| match machine.feature_level() {
             level if level > highest => Err(ApplyFault::new(format!(
-                "the group goes to level {level}, and this build knows none above {highest}; upgrade this replica"
+                "the group is moving to feature level {level}, but this build supports up to \
+                 {highest}; upgrade this replica"
             ))),
             _ => Ok(answer),
         });
@@ -120,7 +122,8 @@ impl Applier {
         })
     }
 
-    /// Publishes what was applied, and then answers: who is answered can read what it wrote.
+    /// Publishes the applied state before sending responses, so that callers can read their own
+    /// writes.
     fn publish(&mut self, answers: &mut Vec<(ApplyResponder<TypeConfig>, Answer)>) {
         let (applied, published) = (self.applied, Arc::clone(&self.level));
         if let (Some(applied), Ok(machine)) = (applied, self.machine()) {
@@ -132,7 +135,8 @@ impl Applier {
         }
     }
 
-    /// Replaces the state on a thread: reading a large one takes long, and so does dropping the old one.
+    /// Installs a snapshot on a separate thread, because reading a large state and dropping the old
+    /// one are slow.
     async fn install(&mut self, snapshot: SnapshotFile) -> Result<(), StoreError> {
         let machine = self.machine.get().take().ok_or(StoreError::Closed)?;
         let snapshots = Arc::clone(&self.snapshots);
@@ -223,7 +227,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             let what = format!("it covers {}, not {meta}", snapshot.meta());
             return Err(StoreError::SnapshotRefused { what }.into_io());
         }
-        // A replica that is only starting says by itself why it does not.
+        // During startup the error is returned to the caller, so the fatal hook is not needed.
         let running = snapshot.is_temporary();
         self.install(snapshot).await.map_err(|fault| {
             if running {

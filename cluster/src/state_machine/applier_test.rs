@@ -20,7 +20,7 @@ use crate::{
     directory::{Expected, IdentityFile},
     fatal::FatalHook,
     snapshot_store::SnapshotStore,
-    types::{Carried, Entry, LeaderId, LogId, Payload, TypeConfig},
+    types::{Entry, LeaderId, LogEntryPayload, LogId, Payload, TypeConfig},
 };
 
 struct Subject {
@@ -51,11 +51,14 @@ fn log_id(index: u64) -> LogId {
 }
 
 fn normal(index: u64, payload: &'static [u8]) -> Entry {
-    Entry { log_id: log_id(index), payload: Carried::Normal(Payload(Bytes::from_static(payload))) }
+    Entry {
+        log_id: log_id(index),
+        payload: LogEntryPayload::Normal(Payload(Bytes::from_static(payload))),
+    }
 }
 
 fn blank(index: u64) -> Entry {
-    Entry { log_id: log_id(index), payload: Carried::Blank }
+    Entry { log_id: log_id(index), payload: LogEntryPayload::Blank }
 }
 
 async fn apply(applier: &mut Applier, entries: Vec<Entry>) -> Result<(), std::io::Error> {
@@ -64,10 +67,8 @@ async fn apply(applier: &mut Applier, entries: Vec<Entry>) -> Result<(), std::io
     applier.apply(stream::iter(items)).await
 }
 
-/// Without it readers would see a state that lags behind what was answered, or Raft's own entries would reach
-/// the fleet.
 #[tokio::test]
-async fn each_batch_is_published_with_its_last_index() {
+async fn applied_batch_is_published_with_its_last_index() {
     let directory = tempfile::tempdir().unwrap();
     let mut subject = subject(directory.path());
     let batch = vec![blank(0), normal(1, b"a"), normal(2, b"b"), blank(3)];
@@ -78,9 +79,8 @@ async fn each_batch_is_published_with_its_last_index() {
     assert_eq!(applied, Some(log_id(3)));
 }
 
-/// Without it a replica would go on without an entry that the others have, and differ from them for ever.
 #[tokio::test]
-async fn an_entry_that_cannot_be_applied_is_fatal() {
+async fn entry_that_fails_to_apply_is_fatal() {
     for bad in [b"fault".as_slice(), b"panic"] {
         let directory = tempfile::tempdir().unwrap();
         let mut subject = subject(directory.path());
@@ -94,10 +94,8 @@ async fn an_entry_that_cannot_be_applied_is_fatal() {
     }
 }
 
-/// Without it a snapshot could claim entries that it lacks, or contain later ones; and what was there before an
-/// install could survive it.
 #[tokio::test]
-async fn a_snapshot_is_the_state_when_it_was_begun_and_replaces_everything() {
+async fn snapshot_is_point_in_time_and_install_replaces_all_state() {
     let (one, two) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let mut source = subject(one.path());
     apply(&mut source.applier, vec![normal(0, b"a"), normal(1, b"b")]).await.unwrap();

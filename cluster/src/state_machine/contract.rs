@@ -2,80 +2,86 @@ use std::io;
 
 use bytes::Bytes;
 
-/// The state that a group agrees on, as opaque bytes in and out. Every replica applies the same payloads in
-/// the same order, so apply must read nothing else: no clock, no randomness, no file.
+/// The replicated state machine, with opaque bytes as input and output. Every replica applies the
+/// same payloads in the same order, so `apply` must be deterministic and must not read clocks,
+/// randomness or files.
 ///
-/// Calls come one at a time, never two at once.
+/// Methods are never called concurrently.
 pub trait StateMachine: Send + 'static {
-    /// Applies the payload of the entry at `index` and answers its proposer. Indexes rise but need not be
-    /// consecutive: entries of Raft's own are not shown. A refusal is an answer; an error is fatal to this
-    /// replica.
+    /// Applies the payload of the entry at `index` and returns the response for its proposer.
+    /// Indexes increase but may skip Raft's internal entries. A rejected command must be encoded in
+    /// the response, because an error is fatal to this replica.
     fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault>;
 
-    /// Everything up to `last_index` is applied: time to publish a view. Called once after each batch, for
-    /// entries of Raft's own also, and after an install.
+    /// Signals that all entries up to `last_index` are applied, so the state can be published to
+    /// readers. It is called after each batch, including batches of Raft's internal entries, and
+    /// after a snapshot install.
     fn batch_applied(&mut self, last_index: u64);
 
-    /// The state as it is now, in constant time; it is serialised on another thread while this one goes on.
+    /// Returns a snapshot of the current state in constant time. Another thread serializes it while
+    /// entries continue to be applied.
     fn image(&self) -> Box<dyn StateSnapshot>;
 
-    /// Replaces the whole state by the one that an [`StateSnapshot`] wrote; nothing of the old one may survive, and
-    /// after an error the old state must stand. `last_index` is the last log index that the new one covers.
+    /// Replaces the entire state with the state that a [`StateSnapshot`] wrote, which covers the
+    /// log up to `last_index`. On error, the old state must remain unchanged.
     fn install(&mut self, last_index: u64, reader: &mut dyn io::Read) -> Result<(), InstallError>;
 
-    /// The level of the state: by whose rules entries count. It rises with an entry.
+    /// Returns the state's feature level, which selects the rules for applying entries. Only a log
+    /// entry can raise it.
     fn feature_level(&self) -> u32 {
         0
     }
 
-    /// The lowest feature level that this program can still apply.
+    /// Returns the lowest feature level that this binary can still apply.
     fn lowest_feature_level(&self) -> u32 {
         0
     }
 
-    /// The highest feature level whose proposals this program understands; a snapshot above it is refused.
+    /// Returns the highest feature level that this binary supports. Snapshots above it are
+    /// rejected.
     fn supported_feature_level(&self) -> u32 {
         u32::MAX
     }
 }
 
-/// The state at one moment, independent of what is applied later.
+/// A point-in-time copy of the state, unaffected by entries applied later.
 pub trait StateSnapshot: Send {
-    /// Writes what [`StateMachine::install`] reads.
+    /// Serializes the state in the format that [`StateMachine::install`] reads.
     fn write_to(&self, writer: &mut dyn io::Write) -> io::Result<()>;
 
-    /// The replicated feature level whose proposals this state may hold; a reader below it refuses.
+    /// Returns the feature level of this state. Binaries that do not support that level reject the
+    /// snapshot.
     fn feature_level(&self) -> u32 {
         0
     }
 }
 
-/// This replica cannot apply an entry that the group has agreed on. It must stop: to go on without the entry
-/// would make it differ from the others.
+/// A failure to apply a committed entry. The replica must stop, because skipping the entry would
+/// make its state diverge.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot apply an agreed entry: {message}")]
+#[error("cannot apply a committed entry: {message}")]
 pub struct ApplyFault {
-    /// What is wrong and what to do.
+    /// A description of the problem and how to fix it.
     pub message: String,
 }
 
 impl ApplyFault {
-    /// A fault described by `message`: what is wrong, and what to do.
+    /// Creates a fault. `message` should describe the problem and how to fix it.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into() }
     }
 }
 
-/// The bytes of a snapshot do not make a state.
+/// A failure to decode the state in a snapshot.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot install a snapshot's state: {message}")]
 pub struct InstallError {
-    /// What is wrong and what to do.
+    /// A description of the problem and how to fix it.
     pub message: String,
 }
 
 impl InstallError {
-    /// An error described by `message`: what is wrong, and what to do.
+    /// Creates an error. `message` should describe the problem and how to fix it.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into() }
     }

@@ -1,7 +1,6 @@
 use std::sync::{Mutex, PoisonError};
 
-/// A value that is only ever reached through `&mut`, and so may be shared between threads although its type may
-/// not.
+/// A wrapper that makes a value `Sync` by allowing access only through `&mut`.
 #[derive(Debug)]
 pub(super) struct Exclusive<T>(Mutex<T>);
 

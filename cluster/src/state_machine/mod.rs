@@ -1,10 +1,10 @@
-//! The door between agreement and the state that is agreed on.
+//! The interface between Raft and the replicated state.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `contract` | what the state must offer: [`StateMachine`], [`StateSnapshot`] and their errors |
-//! | `applier` | openraft's `RaftStateMachine`: applies, answers, installs |
-//! | `snapshot_job` | builds a snapshot while writes go on |
+//! | `contract` | the [`StateMachine`] and [`StateSnapshot`] traits and their errors |
+//! | `applier` | openraft's `RaftStateMachine`, which applies entries and installs snapshots |
+//! | `snapshot_job` | builds a snapshot without blocking writes |
 
 mod applier;
 mod contract;

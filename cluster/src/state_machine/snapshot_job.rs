@@ -11,11 +11,11 @@ use crate::{
     types::{LeaderId, ReplicaInfo, SnapshotMeta, TypeConfig},
 };
 
-/// What becomes of the image.
+/// A snapshot store method that writes a state snapshot to a file.
 type Write =
     fn(&SnapshotStore, SnapshotMeta, &dyn StateSnapshot) -> Result<SnapshotFile, StoreError>;
 
-/// Builds one snapshot from an image that nothing changes any more, on a thread of its own.
+/// Writes an immutable state snapshot to a file on a dedicated thread.
 pub(crate) struct SnapshotJob {
     pub(super) image: Exclusive<Option<Box<dyn StateSnapshot>>>,
     pub(super) meta: SnapshotMeta,
@@ -29,9 +29,9 @@ impl SnapshotJob {
         self.write(SnapshotStore::build).await
     }
 
-    /// A file that is none of the replica's own.
-    pub(crate) async fn write_apart(&mut self) -> Result<SnapshotFile, StoreError> {
-        self.write(SnapshotStore::write_apart).await
+    /// Writes the snapshot to a temporary file without adding it to the snapshot store.
+    pub(crate) async fn write_temporary(&mut self) -> Result<SnapshotFile, StoreError> {
+        self.write(SnapshotStore::write_temporary).await
     }
 
     async fn write(&mut self, write: Write) -> Result<SnapshotFile, StoreError> {
@@ -39,11 +39,11 @@ impl SnapshotJob {
         let (meta, snapshots) = (self.meta.clone(), Arc::clone(&self.snapshots));
         let body = move || {
             let outcome = write(&snapshots, meta, image.as_ref());
-            // A large image takes long to drop: here nobody waits for it.
+            // Dropping a large state is slow, so it happens on this thread.
             drop(image);
             outcome
         };
-        // A replica that stops meanwhile keeps the file and finds it at its next start.
+        // If the replica stops meanwhile, the thread still finishes the file for the next startup.
         let built = self
             .spawner
             .on_thread("snapshot", body)

@@ -1,4 +1,4 @@
-//! A state that remembers everything it was shown, for tests of what stands around it.
+//! A state machine for tests that records every applied payload.
 
 use std::{
     io::{self, Read as _},
@@ -9,21 +9,21 @@ use bytes::Bytes;
 
 use super::contract::{ApplyFault, InstallError, StateMachine, StateSnapshot};
 
-/// What a [`TestMachine`] has published, to be watched from outside.
+/// A shared view of the state that a [`TestMachine`] has published.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Published(Arc<Mutex<(u64, Payloads)>>);
 
-/// Payloads with their indexes.
+/// Applied payloads with their log indexes.
 pub(crate) type Payloads = Vec<(u64, Vec<u8>)>;
 
 impl Published {
-    /// The last index published, and all payloads with their indexes.
+    /// Returns the last published index and all published payloads.
     pub(crate) fn get(&self) -> (u64, Payloads) {
         self.0.lock().unwrap().clone()
     }
 }
 
-/// Keeps all payloads; answers with the payload; `fault` cannot be applied, `panic` panics.
+/// A state machine that records and echoes payloads. The payload `fault` fails, and `panic` panics.
 #[derive(Debug, Default)]
 pub(crate) struct TestMachine {
     applied: Payloads,
@@ -63,7 +63,7 @@ impl StateMachine for TestMachine {
     }
 }
 
-/// What a [`TestMachine`] held.
+/// A snapshot of a [`TestMachine`].
 pub(crate) struct TestImage(pub(crate) Payloads);
 
 impl StateSnapshot for TestImage {
@@ -77,7 +77,7 @@ impl StateSnapshot for TestImage {
     }
 }
 
-/// Reads what a [`TestImage`] wrote.
+/// Decodes the bytes that a [`TestImage`] wrote.
 pub(crate) fn read_image(reader: &mut dyn io::Read) -> io::Result<Payloads> {
     let mut bytes = Vec::new();
     reader.read_to_end(&mut bytes)?;

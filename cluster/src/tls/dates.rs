@@ -10,8 +10,8 @@ use rustls::{
     server::danger::{ClientCertVerified, ClientCertVerifier},
 };
 
-/// Verifies certificates as the inner verifier does, but for their dates: it only warns of these. A certificate that nobody renewed, or
-/// the wrong clock of one machine, would else end a quorum.
+/// A certificate verifier that only warns about validity dates and delegates all other checks. An
+/// expired certificate or one wrong clock would otherwise cost the group its quorum.
 #[derive(Debug)]
 pub(super) struct AnyDate<V: ?Sized>(pub(super) Arc<V>);
 
@@ -21,7 +21,7 @@ fn at_any_date<T>(
 ) -> Result<T, Error> {
     let (valid_at, what) = match verify(now) {
         Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-            (not_after, "has ended")
+            (not_after, "has expired")
         }
         Err(Error::InvalidCertificate(CertificateError::NotValidYetContext {
             not_before, ..
@@ -30,7 +30,8 @@ fn at_any_date<T>(
     };
     let verified = verify(valid_at)?;
     tracing::warn!(
-        "the certificate of another replica {what}; it is accepted, but renew it, or set this machine's clock"
+        "the certificate of another replica {what}; accepting it anyway; renew it, or correct \
+         this machine's clock"
     );
     Ok(verified)
 }

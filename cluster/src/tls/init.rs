@@ -13,33 +13,35 @@ use rcgen::{
 
 use crate::config::TlsFiles;
 
-/// How long certificates are valid unless somebody says otherwise.
+/// The default validity period of a certificate, in days.
 const VALID_DAYS: u32 = 3_650;
-/// A hundred years: more is a mistake.
+/// The maximum validity period, a hundred years. A larger value is assumed to be a mistake.
 const MAX_VALID_DAYS: u32 = 36_500;
 const DAY: Duration = Duration::from_hours(24);
 
-/// The authority's name; fixed, so that a later run can sign for more replicas with the key alone.
-const AUTHORITY: &str = "navarch peers";
+/// The CA's common name. It is fixed, so that a later run needs only the CA key to sign more
+/// certificates.
+const CA_NAME: &str = "navarch peers";
 
-/// Why no certificates were made.
+/// An error from generating certificates.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsInitError {
-    /// No host was named.
-    #[error("name at least one host, as other replicas reach it: a DNS name or an IP address")]
+    /// No host was specified.
+    #[error("specify at least one host: the DNS name or IP address that other replicas connect to")]
     NoHosts,
     /// A host is neither a DNS name nor an IP address.
     #[error(
-        "{host:?} is no DNS name or IP address; name the host as other replicas reach it, without a port"
+        "{host:?} is not a DNS name or IP address; specify the host that other replicas connect \
+         to, without a port"
     )]
     BadHost {
-        /// What was given.
+        /// The invalid host.
         host: String,
     },
-    /// They would never be valid, or for longer than anybody means.
-    #[error("{days} days are no time for a certificate; give 1 to {MAX_VALID_DAYS}")]
+    /// The validity period is out of range.
+    #[error("a certificate validity of {days} days is out of range; use 1 to {MAX_VALID_DAYS}")]
     BadDays {
-        /// What was given.
+        /// The requested validity period, in days.
         days: u32,
     },
     /// A file cannot be read or written.
@@ -47,45 +49,49 @@ pub enum TlsInitError {
     File {
         /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The key of an authority that exists already is no key.
-    #[error("{path} is no private key: {reason}; restore it, or start over in an empty directory")]
+    /// The existing CA key file does not contain a valid key.
+    #[error(
+        "{path} is not a valid private key: {reason}; restore it, or start over in an empty \
+         directory"
+    )]
     BadAuthorityKey {
         /// The key file.
         path: PathBuf,
-        /// What is wrong.
+        /// The reason why the key could not be parsed.
         reason: String,
     },
-    /// Making keys or signing failed.
-    #[error("cannot make a certificate for {subject}: {reason}")]
+    /// Key generation or signing failed.
+    #[error("cannot create a certificate for {subject}: {reason}")]
     Make {
-        /// Whose certificate.
+        /// The subject of the certificate.
         subject: String,
-        /// What is wrong.
+        /// The underlying error message.
         reason: String,
     },
 }
 
-/// What [`init_tls`] made.
+/// The files that [`init_tls`] created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsInitReport {
-    /// Whether the authority was made now, or was there already.
+    /// Whether a new CA was created, instead of reusing an existing one.
     pub new_authority: bool,
-    /// The host and the files of each replica.
+    /// Each replica's host and TLS files.
     pub replicas: Vec<(String, TlsFiles)>,
 }
 
-/// Makes `ca.pem` and `ca-key.pem` in `dir`, unless they are there, and `HOST.pem` and `HOST-key.pem` for each
-/// of `hosts`, new ones each time. The certificates serve both ends of a connection and name their host only. They are valid for ten
-/// years.
+/// Creates `ca.pem` and `ca-key.pem` in `dir` if they do not exist, and writes a new `HOST.pem` and
+/// `HOST-key.pem` for each of `hosts`. Each certificate is valid for ten years, for its host only,
+/// and for both client and server authentication.
 pub fn init_tls(dir: &Path, hosts: &[String]) -> Result<TlsInitReport, TlsInitError> {
     init_tls_for(dir, hosts, VALID_DAYS)
 }
 
-/// The same with certificates that are valid for `days`, from yesterday on: clocks differ. The authority has no end, for whoever trusts
-/// it would have to be given another one.
+/// Like `init_tls`, but the certificates are valid for `days` days, starting yesterday to allow for
+/// clock skew. The CA does not expire, because replacing it would require updating every party that
+/// trusts it.
 pub fn init_tls_for(
     dir: &Path,
     hosts: &[String],
@@ -103,7 +109,7 @@ pub fn init_tls_for(
         check_host(host)?;
     }
     fs::create_dir_all(dir).map_err(|source| file_error(dir, source))?;
-    let (issuer, new_authority) = authority(dir)?;
+    let (issuer, new_authority) = load_or_create_ca(dir)?;
     let mut replicas = Vec::with_capacity(hosts.len());
     for host in hosts {
         let files = TlsFiles {
@@ -124,9 +130,9 @@ pub fn init_tls_for(
     Ok(TlsInitReport { new_authority, replicas })
 }
 
-fn authority(dir: &Path) -> Result<(Issuer<'static, KeyPair>, bool), TlsInitError> {
+fn load_or_create_ca(dir: &Path) -> Result<(Issuer<'static, KeyPair>, bool), TlsInitError> {
     let (certificate_path, key_path) = (dir.join("ca.pem"), dir.join("ca-key.pem"));
-    let params = authority_params();
+    let params = ca_params();
     if certificate_path.exists() {
         let pem = fs::read_to_string(&key_path).map_err(|source| file_error(&key_path, source))?;
         let key = KeyPair::from_pem(&pem).map_err(|error| TlsInitError::BadAuthorityKey {
@@ -135,17 +141,17 @@ fn authority(dir: &Path) -> Result<(Issuer<'static, KeyPair>, bool), TlsInitErro
         })?;
         return Ok((Issuer::new(params, key), false));
     }
-    let key = KeyPair::generate().map_err(|error| make_error(AUTHORITY, &error))?;
-    let certificate = params.self_signed(&key).map_err(|error| make_error(AUTHORITY, &error))?;
-    // The certificate last: its presence says that the key is complete.
+    let key = KeyPair::generate().map_err(|error| make_error(CA_NAME, &error))?;
+    let certificate = params.self_signed(&key).map_err(|error| make_error(CA_NAME, &error))?;
+    // The certificate is written last, because its presence implies that the key is complete.
     write(&key_path, &key.serialize_pem(), Secrecy::Private)?;
     write(&certificate_path, &certificate.pem(), Secrecy::Public)?;
     Ok((Issuer::new(params, key), true))
 }
 
-fn authority_params() -> CertificateParams {
+fn ca_params() -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, AUTHORITY);
+    params.distinguished_name.push(DnType::CommonName, CA_NAME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
@@ -161,7 +167,8 @@ fn replica_params(host: &str) -> Result<CertificateParams, rcgen::Error> {
     Ok(params)
 }
 
-/// The host becomes a file name: nothing that leads out of the directory may pass.
+/// Validates a host name. The host becomes a file name, so it must not escape the directory or
+/// overwrite the CA.
 fn check_host(host: &str) -> Result<(), TlsInitError> {
     let valid = rustls::pki_types::ServerName::try_from(host).is_ok()
         && !host.contains(['/', '\\'])
@@ -178,7 +185,7 @@ enum Secrecy {
     Private,
 }
 
-/// Replaces `path` by way of a temporary file, so that no half of a key is ever seen.
+/// Atomically replaces `path` through a temporary file, so that readers never see a partial key.
 fn write(path: &Path, text: &str, secrecy: Secrecy) -> Result<(), TlsInitError> {
     let temporary = path.with_extension("tmp");
     let written = (|| {
@@ -221,24 +228,21 @@ mod tests {
         names.iter().map(|&name| name.to_owned()).collect()
     }
 
-    /// Without it a second run, for a group that grows, would cut the running replicas off.
     #[test]
-    fn a_second_run_keeps_the_authority() {
+    fn second_tls_init_reuses_the_existing_ca() {
         let dir = tempfile::tempdir().unwrap();
         let first = init_tls(dir.path(), &hosts(&["127.0.0.1"])).unwrap();
-        let authority = fs::read(dir.path().join("ca.pem")).unwrap();
+        let ca = fs::read(dir.path().join("ca.pem")).unwrap();
         let second = init_tls(dir.path(), &hosts(&["replica-4.example.com"])).unwrap();
         assert!(first.new_authority && !second.new_authority);
-        assert_eq!(authority, fs::read(dir.path().join("ca.pem")).unwrap());
+        assert_eq!(ca, fs::read(dir.path().join("ca.pem")).unwrap());
         for (_, files) in first.replicas.iter().chain(&second.replicas) {
             PeerTls::load(files).unwrap();
         }
     }
 
-    /// Without it a certificate that is replaced while a replica runs would be read with the next start alone, or a half-written one
-    /// would end its connections.
     #[test]
-    fn changed_files_are_read_again_and_broken_ones_are_not_used() {
+    fn reload_loads_changed_certificates_and_ignores_invalid_ones() {
         let dir = tempfile::tempdir().unwrap();
         let report = init_tls(dir.path(), &hosts(&["127.0.0.1"])).unwrap();
         let files = &report.replicas[0].1;
@@ -250,23 +254,22 @@ mod tests {
         fs::write(&files.certificate, &whole[..whole.len() / 2]).unwrap();
         assert!(tls.reload().is_err());
         fs::write(&files.certificate, &whole).unwrap();
-        assert!(!tls.reload().unwrap(), "the one before was kept");
+        assert!(!tls.reload().unwrap(), "the previous certificate must stay loaded");
     }
 
-    /// Without it a group would end on the day on which its certificates do, or with the clock of one machine.
     #[tokio::test]
-    async fn peers_accept_certificates_that_are_out_of_date_and_no_other_names() {
+    async fn peer_tls_ignores_validity_dates_but_checks_host_names() {
         let dir = tempfile::tempdir().unwrap();
         let report = init_tls(dir.path(), &hosts(&["127.0.0.1"])).unwrap();
         let files = &report.replicas[0].1;
-        let shake = async |tls: &PeerTls, name: &str| {
+        let handshake = async |tls: &PeerTls, name: &str| {
             let (one, other) = tokio::io::duplex(1 << 16);
             let [one, other] = [one, other].map(|end| Stream::Other(Box::new(end)));
             let (accepted, connected) = tokio::join!(tls.accept(one), tls.connect(name, other));
             accepted.and(connected).map(drop)
         };
         for year in [2000, 2100] {
-            let (issuer, _) = authority(dir.path()).unwrap();
+            let (issuer, _) = load_or_create_ca(dir.path()).unwrap();
             let (key, mut params) =
                 (KeyPair::generate().unwrap(), replica_params("127.0.0.1").unwrap());
             params.not_before = rcgen::date_time_ymd(year, 1, 1);
@@ -275,14 +278,13 @@ mod tests {
             fs::write(&files.certificate, certificate.pem()).unwrap();
             fs::write(&files.key, key.serialize_pem()).unwrap();
             let tls = PeerTls::load(files).unwrap();
-            shake(&tls, "127.0.0.1").await.unwrap();
-            assert!(shake(&tls, "127.0.0.2").await.is_err());
+            handshake(&tls, "127.0.0.1").await.unwrap();
+            assert!(handshake(&tls, "127.0.0.2").await.is_err());
         }
     }
 
-    /// Without it a host could name a file outside the directory, or replace the authority.
     #[test]
-    fn hosts_that_are_no_names_are_refused() {
+    fn tls_init_rejects_invalid_and_reserved_host_names() {
         let dir = tempfile::tempdir().unwrap();
         for host in ["", "../x", "a/b", "10.0.0.1:7000", "ca", "ca-key", "a b"] {
             let refused = init_tls(dir.path(), &hosts(&[host]));
@@ -290,9 +292,8 @@ mod tests {
         }
     }
 
-    /// Without it a key that is not the certificate's would show only when no peer can connect.
     #[test]
-    fn files_that_do_not_fit_are_refused_when_loaded() {
+    fn mismatched_key_or_empty_ca_fails_to_load() {
         let dir = tempfile::tempdir().unwrap();
         let report = init_tls(dir.path(), &hosts(&["127.0.0.1", "127.0.0.2"])).unwrap();
         let (one, two) = (&report.replicas[0].1, &report.replicas[1].1);
@@ -300,7 +301,7 @@ mod tests {
         assert!(PeerTls::load(&mixed).is_err());
         let empty = dir.path().join("empty.pem");
         fs::write(&empty, "").unwrap();
-        let without_authority = TlsFiles { ca: empty, ..one.clone() };
-        assert!(PeerTls::load(&without_authority).is_err());
+        let without_ca = TlsFiles { ca: empty, ..one.clone() };
+        assert!(PeerTls::load(&without_ca).is_err());
     }
 }

@@ -21,14 +21,14 @@ use super::{
 };
 use crate::types::TypeConfig;
 
-/// A peer that owes an answer for a whole one of these, after the one in which that began, is taken for gone: its disk hangs, if
-/// its connection lives. What it holds up would be kept for it for ever: openraft purges nothing that is on its way to a
-/// peer, and a log that is never purged fills the memory.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// The interval between stall checks. A peer that leaves an append unanswered for a whole interval
+/// is treated as down, for example because its disk hangs. openraft does not purge entries that are
+/// in flight, so a stalled peer would otherwise make the log fill the memory.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
-/// Opens a stream of appends to `peer`. The envelope travels in a first message of its own, since there may be
-/// nothing to append for a long time after `first`. How many are under way is bounded by the connection's window and by
-/// what the peer takes in at once.
+/// Opens a replication stream to `peer`. The envelope is sent in a separate opening message,
+/// because the stream may be idle for a long time after `first`. HTTP/2 flow control and the peer's
+/// intake limit the appends in flight.
 pub(crate) async fn open<'s, S>(
     mut client: PeerServiceClient<Channel>,
     envelope: peer::Envelope,
@@ -38,12 +38,12 @@ pub(crate) async fn open<'s, S>(
 where
     S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
 {
-    // openraft starts the next stream only when this one has let go of its input, which the connection holds
-    // until the request ends: so the end of the results must end the request.
+    // Dropping the results must end the request. The connection holds the input until then, and
+    // openraft starts no new stream before the input is released.
     let (alive, ended) = oneshot::channel::<()>();
     let opening = peer::AppendCall { envelope: Some(envelope), ..peer::AppendCall::default() };
-    let asked = Arc::new(AtomicU64::new(0));
-    let counted = Arc::clone(&asked);
+    let sent = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&sent);
     let calls = futures::stream::once(future::ready(opening))
         .chain(futures::stream::once(future::ready(first)).chain(input).map(move |request| {
             counted.fetch_add(1, Ordering::Relaxed);
@@ -52,15 +52,15 @@ where
         .take_until(ended);
     let replies =
         client.stream_append(calls).await.map_err(|status| rpc_error(&peer, &status))?.into_inner();
-    let owed = Owed::new(asked, clock);
-    Ok(Box::pin(Results { replies, peer, owed, failed: false, _alive: alive }))
+    let pending = PendingResponses::new(sent, clock);
+    Ok(Box::pin(Results { replies, peer, pending, failed: false, _alive: alive }))
 }
 
-/// The answers, in the order of the appends; nothing follows an error.
+/// The peer's responses, in the order of the appends. The stream ends after the first error.
 struct Results {
     replies: Streaming<peer::AppendReply>,
     peer: Peer,
-    owed: Owed,
+    pending: PendingResponses,
     failed: bool,
     _alive: oneshot::Sender<()>,
 }
@@ -73,14 +73,16 @@ impl Stream for Results {
             return Poll::Ready(None);
         }
         let Poll::Ready(reply) = self.replies.poll_next_unpin(task) else {
-            if self.owed.poll_overdue(task).is_pending() {
+            if self.pending.poll_overdue(task).is_pending() {
                 return Poll::Pending;
             }
             self.failed = true;
-            let silent = Status::unavailable(format!("no append was answered within {PATIENCE:?}"));
+            let silent = Status::unavailable(format!(
+                "the peer acknowledged no append within {STALL_CHECK_INTERVAL:?}"
+            ));
             return Poll::Ready(Some(Err(rpc_error(&self.peer, &silent))));
         };
-        self.owed.answered += 1;
+        self.pending.answered += 1;
         let item = reply.map(|reply| match reply {
             Ok(reply) => decode_append_result(&reply).map_err(|error| codec_error(&error)),
             Err(status) => Err(rpc_error(&self.peer, &status)),
@@ -90,38 +92,39 @@ impl Stream for Results {
     }
 }
 
-/// Answers that are owed, looked at now and then: whoever sends does not wake whoever waits.
-struct Owed {
-    asked: Arc<AtomicU64>,
+/// Detects a stalled peer by periodically comparing the sent and answered counts. It polls because
+/// sending does not wake the receiving task.
+struct PendingResponses {
+    sent: Arc<AtomicU64>,
     answered: u64,
-    /// How many were answered when a look found that some were owed; none: none were.
+    /// The answered count at the last check, or `None` if no response was pending then.
     since: Option<u64>,
-    look: BoxFuture<'static, ()>,
+    check_timer: BoxFuture<'static, ()>,
     clock: Clock,
 }
 
-impl Owed {
-    fn new(asked: Arc<AtomicU64>, clock: Clock) -> Self {
-        Self { asked, answered: 0, since: None, look: look(&clock), clock }
+impl PendingResponses {
+    fn new(sent: Arc<AtomicU64>, clock: Clock) -> Self {
+        Self { sent, answered: 0, since: None, check_timer: check_timer(&clock), clock }
     }
 
-    /// Ready once nothing came between two looks although something was owed.
+    /// Returns `Ready` if responses were pending and none arrived between two checks.
     fn poll_overdue(&mut self, task: &mut TaskContext<'_>) -> Poll<()> {
-        while self.look.poll_unpin(task).is_ready() {
-            self.look = look(&self.clock);
-            let owes = self.asked.load(Ordering::Relaxed) > self.answered;
-            if owes && self.since == Some(self.answered) {
+        while self.check_timer.poll_unpin(task).is_ready() {
+            self.check_timer = check_timer(&self.clock);
+            let has_pending = self.sent.load(Ordering::Relaxed) > self.answered;
+            if has_pending && self.since == Some(self.answered) {
                 return Poll::Ready(());
             }
-            self.since = owes.then_some(self.answered);
+            self.since = has_pending.then_some(self.answered);
         }
         Poll::Pending
     }
 }
 
-fn look(clock: &Clock) -> BoxFuture<'static, ()> {
+fn check_timer(clock: &Clock) -> BoxFuture<'static, ()> {
     let clock = clock.clone();
-    async move { clock.sleep(PATIENCE).await }.boxed()
+    async move { clock.sleep(STALL_CHECK_INTERVAL).await }.boxed()
 }
 
 #[cfg(test)]
@@ -131,30 +134,28 @@ mod tests {
 
     use super::*;
 
-    fn overdue(owed: &mut Owed) -> bool {
-        let now = poll_fn(|task| Poll::Ready(owed.poll_overdue(task).is_ready()));
+    fn overdue(pending: &mut PendingResponses) -> bool {
+        let now = poll_fn(|task| Poll::Ready(pending.poll_overdue(task).is_ready()));
         now.now_or_never().unwrap_or(false)
     }
 
-    /// Without it a follower whose disk hangs would keep every later leader from purging its log, and a quiet one be taken for
-    /// such a follower.
     #[tokio::test(flavor = "current_thread")]
-    async fn only_an_answer_that_is_owed_is_missed() {
+    async fn peer_is_stalled_only_if_pending_appends_make_no_progress() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
-        let asked = Arc::new(AtomicU64::new(0));
-        let mut owed = Owed::new(Arc::clone(&asked), clock);
+        let sent = Arc::new(AtomicU64::new(0));
+        let mut pending = PendingResponses::new(Arc::clone(&sent), clock);
         for _ in 0..4 {
-            fake.advance(PATIENCE).await;
-            assert!(!overdue(&mut owed), "nothing was asked");
+            fake.advance(STALL_CHECK_INTERVAL).await;
+            assert!(!overdue(&mut pending), "an idle peer is not stalled");
         }
-        asked.store(2, Ordering::Relaxed);
-        fake.advance(PATIENCE).await;
-        assert!(!overdue(&mut owed), "it was asked a moment ago");
-        owed.answered = 1;
-        fake.advance(PATIENCE).await;
-        assert!(!overdue(&mut owed), "it answers");
-        fake.advance(PATIENCE).await;
-        assert!(overdue(&mut owed));
+        sent.store(2, Ordering::Relaxed);
+        fake.advance(STALL_CHECK_INTERVAL).await;
+        assert!(!overdue(&mut pending), "the appends were only just sent");
+        pending.answered = 1;
+        fake.advance(STALL_CHECK_INTERVAL).await;
+        assert!(!overdue(&mut pending), "the peer is making progress");
+        fake.advance(STALL_CHECK_INTERVAL).await;
+        assert!(overdue(&mut pending));
     }
 }

@@ -18,33 +18,37 @@ use crate::{
     tls::{PeerTls, TlsError},
 };
 
-/// A silently cut connection is noticed after these two together; a stream would otherwise hang for ever.
+/// A silently dropped connection is detected after the keepalive interval plus the timeout. Its
+/// streams would otherwise hang forever.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Long enough for a connection and its TLS handshake, short beside a caller's deadline.
+/// The timeout for connecting and the TLS handshake. It is short compared with a caller's deadline.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// What may be on its way unread: several full append messages.
+/// The HTTP/2 flow control windows, which fit several full append messages.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
-/// Connections kept; a group has a handful of replicas, and old addresses may go.
+/// The maximum number of cached connections. A group has few replicas, so only stale addresses
+/// reach it.
 const MAX_CHANNELS: usize = 128;
 
-/// What a connection is for. Each kind has its own, so that none waits behind another's bytes.
+/// The type of traffic on a connection. Each type has a separate connection to avoid head-of-line
+/// blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Lane {
-    /// Replication of entries.
+    /// Log replication.
     Append,
-    /// Heartbeats, votes, read indexes: small and urgent.
+    /// Small, latency-sensitive messages: heartbeats, votes and read indexes.
     Urgent,
-    /// Snapshots.
+    /// Snapshot transfers.
     Snapshot,
-    /// Relayed calls.
+    /// Calls relayed to the leader.
     Relay,
-    /// Questions outside Raft: hello, join.
+    /// Calls outside of Raft: hello and join.
     Control,
 }
 
-/// Connections to other replicas, made at first use and kept: Raft asks for new clients at every election.
+/// A cache of lazily opened connections to other replicas, because Raft requests new clients at
+/// every election.
 pub(crate) struct Channels {
     network: Arc<dyn Network>,
     tls: Option<Arc<PeerTls>>,
@@ -56,8 +60,8 @@ impl Channels {
         Self { network, tls, open: Mutex::new(HashMap::new()) }
     }
 
-    /// A client for `lane` to `address` (`HOST:PORT`); it connects when it is used. Call it on the Raft
-    /// runtime, where its connection will live.
+    /// Returns a client for `lane` to `address` (`HOST:PORT`), which connects on first use. Call
+    /// this on the Raft runtime, which then drives the connection.
     pub(crate) fn client(
         &self,
         address: &str,
@@ -81,17 +85,17 @@ impl Channels {
         Ok(client)
     }
 
-    /// Goes on with other certificates if their files have changed; whether they have.
+    /// Reloads the certificates if their files changed, and returns whether they did.
     pub(crate) fn reload_tls(&self) -> Result<bool, TlsError> {
         self.tls.as_ref().map_or(Ok(false), |tls| tls.reload())
     }
 
-    /// Closes all connections once their users let go.
+    /// Empties the cache. Each connection closes when its last client is dropped.
     pub(crate) fn clear(&self) {
         self.open.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
-    /// Opens connections for tonic, which adds the limit of time.
+    /// Returns the connector that opens connections for tonic, which applies the timeout.
     fn connector(
         &self,
     ) -> impl Service<Uri, Response = TokioIo<Stream>, Error = io::Error, Future: Send> + Send + 'static
@@ -114,7 +118,7 @@ impl Channels {
 
     fn endpoint(&self, address: &str) -> Result<Endpoint, String> {
         host_of(address).ok_or("it is not HOST:PORT")?;
-        // Our connector adds TLS, so tonic must not.
+        // The scheme is `http`, because the connector adds TLS itself.
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| crate::tls::describe(&error))?
             .connect_timeout(CONNECT_TIMEOUT)
@@ -127,7 +131,7 @@ impl Channels {
     }
 }
 
-/// The server's side of the same settings.
+/// Returns a gRPC server builder with the same keepalive and window settings as the clients.
 pub(crate) fn server_builder() -> tonic::transport::Server {
     tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))

@@ -7,8 +7,8 @@ use crate::{
     levels::encode_build,
 };
 
-/// Asks whoever answers at `address` who it is.
-pub(crate) async fn say_hello(
+/// Requests the identity and state of the replica at `address`.
+pub(crate) async fn send_hello(
     context: &Context,
     address: &str,
 ) -> Result<peer::HelloResponse, String> {
@@ -17,34 +17,34 @@ pub(crate) async fn say_hello(
         name: context.config.name.clone(),
         level_hold: Some(context.levels.hold()),
     };
-    let asked = async {
+    let call = async {
         let mut client = context.channels.client(address, Lane::Control)?;
         client.hello(request).await
     };
-    match context.clock.timeout(context.config.timings.peer_call, asked).await {
+    match context.clock.timeout(context.config.timings.peer_call, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(crate::tls::describe(&status)),
-        Err(_) => Err("no answer in time".to_owned()),
+        Err(_) => Err("the request timed out".to_owned()),
     }
 }
 
-/// Who this replica is, and what it knows about the one that asks.
+/// Responds to a hello request with this replica's identity and the caller's membership status.
 pub(crate) fn answer_hello(
     context: &Context,
     request: &peer::HelloRequest,
 ) -> Result<peer::HelloResponse, Status> {
-    let asker = request.from.clone().unwrap_or_default();
+    let caller = request.from.clone().unwrap_or_default();
     let identity = context.identity();
-    if !asker.cluster_id.is_empty()
+    if !caller.cluster_id.is_empty()
         && !identity.cluster_id.is_empty()
-        && asker.cluster_id != identity.cluster_id
+        && caller.cluster_id != identity.cluster_id
     {
         return Err(Status::failed_precondition(format!(
-            "this is cluster {}, the asker is of cluster {}",
-            identity.cluster_id, asker.cluster_id
+            "this replica is in cluster {}, but the caller is in cluster {}",
+            identity.cluster_id, caller.cluster_id
         )));
     }
-    if !asker.cluster_id.is_empty() && asker.cluster_id == identity.cluster_id {
+    if !caller.cluster_id.is_empty() && caller.cluster_id == identity.cluster_id {
         context.levels.learn_hold(request.level_hold.as_ref());
     }
     let config = &context.config;
@@ -67,10 +67,10 @@ pub(crate) fn answer_hello(
         vitals: context.vitals.own().map(Into::into),
         ..peer::HelloResponse::default()
     };
-    if let Some(stored) = context.agreed_membership() {
+    if let Some(stored) = context.committed_membership() {
         response.membership_index = index_of(&stored);
         for (&id, info) in stored.nodes() {
-            if info.store_id == asker.store_id {
+            if info.store_id == caller.store_id {
                 response.asker_replica_id = id;
             } else if info.name == request.name {
                 response.asker_name_taken_by = id;

@@ -1,2 +1,2 @@
-/// Largest message between replicas: many entries, or one of the largest allowed with room to spare.
+/// The maximum size of a peer message. It fits many entries, or one entry of the maximum size.
 pub(super) const MAX_MESSAGE_BYTES: usize = 64 << 20;

@@ -17,24 +17,24 @@ use tonic::transport::server::Connected;
 use super::{channels::server_builder, limits::MAX_MESSAGE_BYTES, service::PeerPortService};
 use crate::{replica_error::StartError, tls::PeerTls};
 
-/// How long a TLS handshake may take, and how many are under way at once.
+/// The timeout for a TLS handshake, and the maximum number of concurrent handshakes.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const HANDSHAKES: usize = 1_024;
 
-/// The socket of the peer port, bound before anything else is touched.
+/// The listening socket of the peer port. It is bound before the data directory is opened.
 pub(crate) struct PeerPort {
     port: ServerSocket,
     tls: Option<Arc<PeerTls>>,
 }
 
 impl PeerPort {
-    /// Listens on `address`, `HOST:PORT`; call it on the Raft runtime.
+    /// Listens on `address` (`HOST:PORT`). Call this on the Raft runtime.
     pub(crate) async fn bind(
         network: &dyn Network,
         address: &str,
         tls: Option<Arc<PeerTls>>,
     ) -> Result<Self, StartError> {
-        // `:7000` listens everywhere, as for the public port.
+        // An address like `:7000` means all interfaces, as it does for the public port.
         let spelled = match address.starts_with(':') {
             true => format!("0.0.0.0{address}"),
             false => address.to_owned(),
@@ -50,7 +50,7 @@ impl PeerPort {
         self.port.address().ok()
     }
 
-    /// Serves until `stop`, then lets the calls under way end.
+    /// Serves peer calls until `stop` is canceled, then waits for in-flight calls.
     pub(crate) async fn serve(
         self,
         service: Arc<PeerPortService>,
@@ -83,13 +83,13 @@ impl PeerPort {
     }
 }
 
-/// The connections after their handshakes; a slow one holds up no other.
+/// Performs TLS handshakes concurrently, so that a slow client does not block others.
 fn secured(
     incoming: BoxStream<'static, io::Result<PeerStream>>,
     tls: Arc<PeerTls>,
     clock: Clock,
 ) -> BoxStream<'static, io::Result<PeerStream>> {
-    let shaken = incoming.map(move |accepted| {
+    let handshakes = incoming.map(move |accepted| {
         let (tls, clock) = (Arc::clone(&tls), clock.clone());
         async move {
             let PeerStream(stream) = match accepted {
@@ -106,14 +106,14 @@ fn secured(
             }
         }
     });
-    shaken.buffer_unordered(HANDSHAKES).filter_map(future::ready).boxed()
+    handshakes.buffer_unordered(HANDSHAKES).filter_map(future::ready).boxed()
 }
 
-/// A connection as tonic takes it.
+/// Adapts a connection to tonic's server.
 struct PeerStream(Stream);
 
 impl Connected for PeerStream {
-    /// Peers say in each message who they are.
+    /// No connection info is needed, because each message identifies its sender.
     type ConnectInfo = ();
 
     fn connect_info(&self) {}

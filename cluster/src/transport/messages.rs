@@ -1,4 +1,4 @@
-//! Raft's requests and answers as messages, in both directions.
+//! Converts Raft requests and responses to and from protobuf messages.
 
 use navarch_proto::peer::{self, append_reply};
 use openraft::raft::{
@@ -15,7 +15,7 @@ use crate::{
 
 pub(crate) type AppendRequest = AppendEntriesRequest<TypeConfig>;
 pub(crate) type AppendResponse = AppendEntriesResponse<TypeConfig>;
-/// How far one streamed append got: the last entry that both sides share.
+/// The result of a streamed append. On success it is the last entry that both logs share.
 pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
 
 pub(crate) fn encode_append(
@@ -41,7 +41,7 @@ pub(crate) fn decode_append(call: peer::AppendCall) -> Result<AppendRequest, Cod
     })
 }
 
-/// The last entry that a successful append makes the same on both sides.
+/// Returns the last log ID that both replicas share if `request` succeeds.
 pub(crate) fn last_of(request: &AppendRequest) -> Option<LogId> {
     let last = request.entries.last().map(|entry| entry.log_id);
     last.or(request.prev_log_id)
@@ -77,7 +77,7 @@ pub(crate) fn decode_append_result(reply: &peer::AppendReply) -> Result<AppendRe
     }
 }
 
-/// The answer to a single append that would have made `sent` the last shared entry.
+/// Converts the result of a single append, whose last entry was `sent`, to openraft's response.
 pub(crate) fn append_response(result: AppendResult, sent: Option<LogId>) -> AppendResponse {
     match result {
         Ok(matched) if matched == sent => AppendResponse::Success,

@@ -1,4 +1,4 @@
-//! What a peer sends that is no replica of ours, or has gone wrong.
+//! Fuzz tests for decoding malformed peer messages.
 
 use navarch_fuzz::Target;
 use navarch_proto::peer;
@@ -47,9 +47,8 @@ fn append() -> peer::AppendCall {
     }
 }
 
-/// Without it one peer's message could end another replica.
 #[test]
-fn fuzz_calls_of_peers_are_decoded_or_refused() {
+fn fuzz_peer_request_decoding_never_panics() {
     Target::message("peer-append").seed(append().encode_to_vec()).check(|input| {
         let Ok(call) = peer::AppendCall::decode(input) else { return };
         let Ok(request) = decode_append(call) else { return };
@@ -69,9 +68,8 @@ fn fuzz_calls_of_peers_are_decoded_or_refused() {
     });
 }
 
-/// Without it one peer's answer could end the replica that asked.
 #[test]
-fn fuzz_answers_of_peers_are_decoded_or_refused() {
+fn fuzz_peer_response_decoding_never_panics() {
     use peer::append_reply::Result as Answer;
     let vote = peer::Vote { term: 3, replica_id: 1, committed: true };
     let matched = peer::AppendMatch { log_id: Some(id(9)) };

@@ -1,17 +1,17 @@
-//! How replicas talk: gRPC on the peer port.
+//! The gRPC transport between replicas.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `channels` | connections to other replicas, one per purpose |
-//! | `limits` | how large a message may be |
-//! | `messages` | Raft's requests and answers as messages |
-//! | `network` | openraft's network: calls to one replica |
-//! | `append_stream` | replication with many appends under way |
-//! | `voters_logs` | what votes told of the voters' logs |
-//! | `snapshots` | snapshots out and in, chunk by chunk |
-//! | `service` | the peer port: what other replicas call |
-//! | `listener` | the socket of the peer port |
-//! | `hello` | who is there |
+//! | `channels` | connections to other replicas, one per traffic type |
+//! | `limits` | the message size limit |
+//! | `messages` | protobuf encoding of Raft requests and responses |
+//! | `network` | openraft's client for one replica |
+//! | `append_stream` | pipelined log replication |
+//! | `voters_logs` | the last log IDs that voters reported in an election |
+//! | `snapshots` | chunked snapshot transfer |
+//! | `service` | the gRPC service on the peer port |
+//! | `listener` | the peer port's socket |
+//! | `hello` | the call that identifies a peer |
 
 mod append_stream;
 mod channels;
@@ -28,9 +28,9 @@ mod voters_logs;
 mod messages_fuzz_test;
 
 pub(crate) use channels::{Channels, Lane};
-pub(crate) use hello::{answer_hello, say_hello};
+pub(crate) use hello::{answer_hello, send_hello};
 pub(crate) use listener::PeerPort;
 pub(crate) use network::NetworkFactory;
 pub(crate) use service::{JoinDecision, PeerPortService};
 pub(crate) use snapshots::Inbox;
-pub(crate) use voters_logs::VotersLogs;
+pub(crate) use voters_logs::VoterLogIds;

@@ -34,7 +34,7 @@ use crate::{
 pub(crate) type RpcError = RPCError<TypeConfig>;
 pub(crate) type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RpcError>>;
 
-/// Makes openraft's clients. They are cheap: the connections behind them are kept.
+/// Creates openraft's network clients. They are cheap, because connections are cached.
 pub(crate) struct NetworkFactory {
     context: Arc<Context>,
 }
@@ -70,19 +70,19 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     }
 }
 
-/// Another replica, as the membership names it.
+/// Another replica's ID and membership entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Peer {
     pub(crate) id: u64,
     pub(crate) info: ReplicaInfo,
 }
 
-/// openraft's client of one replica.
+/// openraft's network client for one replica.
 pub(crate) struct PeerNetwork {
     context: Arc<Context>,
     peer: Peer,
     lane: Lane,
-    /// The entry that the last append came after which was answered here.
+    /// The previous log ID of the last probe that was answered locally.
     last_answered: Option<LogId>,
 }
 
@@ -100,17 +100,18 @@ impl PeerNetwork {
         rpc_error(&self.peer, status)
     }
 
-    /// The answer to an append by which openraft only looks for what the peer has, where that is known: it has the entry
-    /// before. Of the entries themselves nothing is said, so that openraft takes it for no sign of life; and the entry before
-    /// is an earlier leader's, by which nothing is committed. What is asked a second time has to be sent.
-    fn answer_here(&mut self, request: &AppendRequest) -> Option<LogId> {
-        let known = self.context.voters_logs.known(self.peer.id, request);
-        let news = known.filter(|known| self.last_answered != Some(*known));
-        self.last_answered = news.or(self.last_answered);
-        news
+    /// Answers one of openraft's log probes locally if the peer's vote showed that it has the
+    /// preceding entry. The response confirms only that entry, so it does not count as contact with
+    /// the peer. The entry is from an earlier leader, so it cannot advance the commit index. A
+    /// repeated probe is sent to the peer.
+    fn answer_locally(&mut self, request: &AppendRequest) -> Option<LogId> {
+        let known = self.context.voter_log_ids.known(self.peer.id, request);
+        let unanswered = known.filter(|known| self.last_answered != Some(*known));
+        self.last_answered = unanswered.or(self.last_answered);
+        unanswered
     }
 
-    /// Runs a call for as long as openraft allows one to take.
+    /// Runs a call with the timeout that openraft specifies.
     async fn call<T>(
         &self,
         option: &RPCOption,
@@ -119,7 +120,7 @@ impl PeerNetwork {
         match self.context.clock.timeout(option.hard_ttl(), call).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
             Ok(Err(status)) => Err(self.rpc_error(&status)),
-            Err(_) => Err(self.rpc_error(&Status::deadline_exceeded("no answer in time"))),
+            Err(_) => Err(self.rpc_error(&Status::deadline_exceeded("the request timed out"))),
         }
     }
 }
@@ -148,17 +149,18 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
-        // A heartbeat is a stream of one item that must end: plain calls do that at less cost.
+        // A heartbeat is a stream of one item, for which a unary call is cheaper.
         if self.lane == Lane::Urgent {
             return stream_append_sequential(self, input, option);
         }
         Box::pin(async move {
-            // openraft pauses after errors where it hands out a request, so one is taken before anything is opened:
-            // a peer that refuses connections would otherwise be tried again without any pause.
+            // openraft applies its backoff when it yields a request, so one is taken before
+            // connecting. Otherwise a peer that refuses connections would be retried in a tight
+            // loop.
             let Some(first) = input.next().await else {
                 return Ok(futures::stream::empty().boxed());
             };
-            if let Some(known) = self.answer_here(&first) {
+            if let Some(known) = self.answer_locally(&first) {
                 return Ok(futures::stream::once(future::ready(Ok(Ok(Some(known))))).boxed());
             }
             let client = self.client(self.lane)?;
@@ -185,7 +187,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         let reply = self.call(&option, client.vote(call)).await?;
         let response = decode_vote_response(&reply).map_err(|error| codec_error(&error))?;
         if response.vote_granted {
-            self.context.voters_logs.granted(self.peer.id, &request, response.last_log_id);
+            self.context.voter_log_ids.granted(self.peer.id, &request, response.last_log_id);
         }
         Ok(response)
     }
@@ -239,12 +241,13 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     }
 }
 
-/// What is unreachable is tried again after a pause, anything else at once.
+/// Converts a gRPC status to an openraft error. openraft retries an unreachable peer with backoff,
+/// and other errors immediately.
 pub(crate) fn rpc_error(peer: &Peer, status: &Status) -> RpcError {
     let message =
         format!("replica {} at {}: {}", peer.id, peer.info.address, crate::tls::describe(status));
     match status.code() {
-        // A refusal stands for as long as the identities do.
+        // A failed precondition persists until an identity changes, so it needs backoff too.
         Code::Unavailable | Code::FailedPrecondition | Code::Unknown => {
             Unreachable::from_string(message).into()
         }

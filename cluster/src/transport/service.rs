@@ -25,13 +25,14 @@ use crate::{
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// An invitation to a group, and where the answer goes: empty, or why it was declined.
+/// An invitation to join a group, with a channel for accepting it or giving the reason for
+/// declining.
 pub(crate) struct JoinDecision {
     pub(crate) identity: GroupIdentity,
     pub(crate) answer: tokio::sync::oneshot::Sender<Result<(), String>>,
 }
 
-/// What other replicas call. Each call is let in by its envelope before anything of it is used.
+/// The gRPC service on the peer port. Each call's envelope is checked before the call is processed.
 pub(crate) struct PeerPortService {
     context: Arc<Context>,
     reads: Arc<ReadIndexer>,
@@ -51,7 +52,7 @@ impl PeerPortService {
         Self { context, reads, handler, invitations, snapshots }
     }
 
-    /// Who calls, and the Raft that answers.
+    /// Checks the envelope and returns the caller's replica ID and the running Raft state.
     fn admit(&self, envelope: Option<&peer::Envelope>) -> Result<(u64, &Running), Status> {
         let from = self.context.admit(envelope)?;
         let running = self.context.running();
@@ -59,7 +60,8 @@ impl PeerPortService {
         Ok((from, running))
     }
 
-    /// Raft answers votes and appends as fast as its disk; one that does not is stuck.
+    /// Returns the timeout for local Raft calls. They normally take one disk sync, so a timeout
+    /// means that Raft is stuck.
     fn raft_timeout(&self) -> Duration {
         self.context.config.timings.peer_call
     }
@@ -71,7 +73,7 @@ impl PeerPortService {
         match self.context.clock.timeout(self.raft_timeout(), call).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(Status::unavailable(error.to_string())),
-            Err(_) => Err(Status::deadline_exceeded("Raft did not answer in time")),
+            Err(_) => Err(Status::deadline_exceeded("Raft did not respond in time")),
         }
     }
 }
@@ -92,7 +94,7 @@ impl PeerService for PeerPortService {
         let request = request.into_inner();
         if request.store_id != self.context.store_id {
             return Err(Status::failed_precondition(format!(
-                "this is store {}, store {} was invited",
+                "this replica has store {}, but the invitation is for store {}",
                 self.context.store_id, request.store_id
             )));
         }
@@ -143,12 +145,12 @@ impl PeerService for PeerPortService {
         let (previous, last) = (request.prev_log_id, last_of(&request));
         let response = self.within(running.raft.append_entries(request)).await?;
         if !matches!(response, openraft::raft::AppendEntriesResponse::HigherVote(_)) {
-            self.context.heard_leader();
+            self.context.record_leader_contact();
         }
         let result = match response {
-            // A conflict needs an entry to be in conflict with; there is none before the first.
+            // An append without a previous log ID has no entry to conflict with.
             openraft::raft::AppendEntriesResponse::Conflict if previous.is_none() => {
-                return Err(Status::internal("an append from the start cannot conflict"));
+                return Err(Status::internal("an append at the start of the log cannot conflict"));
             }
             response => response.into_stream_result(previous, last),
         };
@@ -165,7 +167,7 @@ impl PeerService for PeerPortService {
         let opening = first(&mut calls).await?;
         let (from, running) = self.admit(opening.envelope.as_ref())?;
         let stop = self.context.stop.clone();
-        // The end of this stream ends the leader's; the leader opens another one and learns why.
+        // An invalid request ends the stream, and the leader then opens a new one.
         let requests = calls
             .map(|call| Some(decode_append(call.ok()?)))
             .scan((), move |(), request| {
@@ -182,7 +184,7 @@ impl PeerService for PeerPortService {
         let replies = results.map(move |result| match result {
             Ok(result) => {
                 if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
-                    context.heard_leader();
+                    context.record_leader_contact();
                 }
                 Ok(encode_append_result(result))
             }
@@ -214,7 +216,7 @@ impl PeerService for PeerPortService {
         let mut chunks = request.into_inner();
         let opening = first(&mut chunks).await?;
         let (from, running) = self.admit(opening.envelope.as_ref())?;
-        tracing::info!(from, "a snapshot comes in");
+        tracing::info!(from, "receiving a snapshot");
         let stop = self.context.stop.clone();
         let reply = tokio::select! {
             () = stop.cancelled() => Err(Status::unavailable("this replica is stopping")),
@@ -257,7 +259,9 @@ impl PeerService for PeerPortService {
 
 async fn first<T>(messages: &mut Streaming<T>) -> Result<T, Status> {
     let message = messages.next().await;
-    message.unwrap_or_else(|| Err(Status::invalid_argument("a stream without a first message")))
+    message.unwrap_or_else(|| {
+        Err(Status::invalid_argument("the stream ended before its first message"))
+    })
 }
 
 fn malformed(error: CodecError) -> Status {

@@ -14,7 +14,7 @@ use crate::{
     types::{TypeConfig, Vote},
 };
 
-/// `file` as a stream of chunks; the envelope and the leader's vote travel in a first one of their own.
+/// Streams `file` as chunks, after an opening chunk with the envelope and the leader's vote.
 pub(crate) fn outbound(
     envelope: peer::Envelope,
     vote: &Vote,
@@ -27,9 +27,10 @@ pub(crate) fn outbound(
         ..peer::SnapshotChunk::default()
     };
     let chunks = file.chunks(spawner)?.scan((), |(), chunk| {
-        // A file that cannot be read ends the stream; the receiver misses the rest and refuses it.
-        let chunk =
-            chunk.inspect_err(|error| tracing::error!(%error, "a snapshot cannot be read")).ok();
+        // A read error ends the stream, and the receiver rejects the truncated snapshot.
+        let chunk = chunk
+            .inspect_err(|error| tracing::error!(%error, "cannot read the snapshot to send it"))
+            .ok();
         futures::future::ready(
             chunk.map(|data| peer::SnapshotChunk { data, ..peer::SnapshotChunk::default() }),
         )
@@ -44,7 +45,7 @@ pub(crate) fn decode_reply(
     required_vote(reply.vote.as_ref(), "snapshot reply").map(SnapshotResponse::new)
 }
 
-/// Where snapshots from a leader go.
+/// Receives snapshots from the leader.
 pub(crate) struct Inbox {
     store: Arc<SnapshotStore>,
     spawner: Arc<dyn Spawner>,
@@ -55,7 +56,7 @@ impl Inbox {
         Self { store, spawner }
     }
 
-    /// Takes in a whole snapshot, checks it, and has Raft install it.
+    /// Receives and verifies a snapshot, then passes it to Raft to install.
     pub(crate) async fn receive(
         &self,
         raft: &Group,

@@ -8,22 +8,22 @@ use openraft::raft::VoteRequest;
 use super::messages::AppendRequest;
 use crate::types::{LeaderId, LogId, TypeConfig, Vote};
 
-/// Which voters' logs ended as this replica's own did when they voted for it.
+/// Tracks the voters whose last log ID matched this replica's when they voted for it.
 ///
-/// openraft looks for the last entry that a new leader and a follower have in common by halves, a call for each half, though
-/// a voter says where its log ends. Whoever granted a vote has its log on disk up to there, and gives none of it up for
-/// anybody but a later leader; so what such calls ask up to there is known.
+/// openraft finds the last entry shared with each follower by binary search, one call per step,
+/// although the vote response includes that log ID. A voter's log is durable up to that ID and only
+/// a later leader can truncate it, so probes below that ID can be answered locally.
 #[derive(Default)]
-pub(crate) struct VotersLogs(Mutex<BTreeMap<u64, VoterLog>>);
+pub(crate) struct VoterLogIds(Mutex<BTreeMap<u64, VoterLog>>);
 
-/// A voter's log, as it voted.
+/// A voter's last log ID at the time of its vote.
 struct VoterLog {
     candidate: LeaderId,
     last: LogId,
 }
 
-impl VotersLogs {
-    /// Notes that `voter` granted the vote that `request` asked for, and where its log ended.
+impl VoterLogIds {
+    /// Records that `voter` granted `request` and reported the last log ID `last`.
     pub(crate) fn granted(
         &self,
         voter: u64,
@@ -40,7 +40,8 @@ impl VotersLogs {
         };
     }
 
-    /// The entry before those of `request`, if it is known that `voter` has it and more: what the request asks is known then.
+    /// Returns the previous log ID of `request` if `voter` is known to have entries beyond it, so
+    /// that the probe can be answered locally.
     pub(crate) fn known(&self, voter: u64, request: &AppendRequest) -> Option<LogId> {
         let prev = request.prev_log_id.filter(|_| !request.entries.is_empty())?;
         let logs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -77,29 +78,36 @@ mod tests {
         }
     }
 
-    fn voted(logs: &VotersLogs, voter: u64, last: Option<LogId>) {
+    fn voted(logs: &VoterLogIds, voter: u64, last: Option<LogId>) {
         let vote = Vote { leader_id: CANDIDATE, committed: false };
         logs.granted(voter, &VoteRequest::new(vote, Some(log_id(100))), last);
     }
 
-    /// Without it a new leader would take for known what nobody told it, or ask for what every voter has told.
     #[test]
-    fn what_a_voter_with_the_same_log_told_is_known() {
-        let logs = VotersLogs::default();
+    fn log_probe_is_answered_locally_only_for_voter_with_matching_log() {
+        let logs = VoterLogIds::default();
         voted(&logs, 1, Some(log_id(100)));
         voted(&logs, 3, Some(log_id(99)));
         let known = |voter, request| logs.known(voter, &request).map(|known| known.index);
         assert_eq!(known(1, request(CANDIDATE, 48, 8)), Some(48));
         assert_eq!(known(1, request(CANDIDATE, 99, 1)), Some(99));
-        // From here on there is something to append.
+        // An append past the voter's last entry must be sent.
         assert_eq!(known(1, request(CANDIDATE, 100, 1)), None);
-        // It tells what is committed.
+        // An empty append must be sent, because it carries the commit index.
         assert_eq!(known(1, request(CANDIDATE, 48, 0)), None);
-        assert_eq!(known(3, request(CANDIDATE, 48, 8)), None, "its log ended elsewhere");
-        assert_eq!(known(5, request(CANDIDATE, 48, 8)), None, "it did not vote");
+        assert_eq!(
+            known(3, request(CANDIDATE, 48, 8)),
+            None,
+            "the voter's log ends at a different entry"
+        );
+        assert_eq!(known(5, request(CANDIDATE, 48, 8)), None, "the replica did not vote");
         let later = LeaderId { term: 5, node_id: 2 };
-        assert_eq!(known(1, request(later, 48, 8)), None, "that was another election");
+        assert_eq!(known(1, request(later, 48, 8)), None, "the vote was for a different term");
         voted(&logs, 1, Some(log_id(99)));
-        assert_eq!(known(1, request(CANDIDATE, 48, 8)), None, "the last word counts");
+        assert_eq!(
+            known(1, request(CANDIDATE, 48, 8)),
+            None,
+            "the latest vote replaces the earlier one"
+        );
     }
 }

@@ -1,8 +1,8 @@
-//! Replicas in this process: real TCP on loopback, real files, a register for a state machine. A killed replica
-//! loses its tasks at once, as a process does.
+//! An in-process test harness with real loopback TCP, real files and a simple state machine.
+//! Killing a replica drops all its tasks immediately, like killing a process.
 
-#![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
-#![allow(clippy::unwrap_used, reason = "a helper that fails fails its test")]
+#![allow(dead_code, unreachable_pub, reason = "each test file uses only part of this module")]
+#![allow(clippy::unwrap_used, reason = "a panic in a helper fails the test")]
 
 use std::{
     io::{self, Read, Write},
@@ -25,13 +25,13 @@ use navarch_host::{Clock, Instant, Network, Spawner, SystemNetwork, SystemSpawne
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
-/// Appends every payload; answers how many there are.
+/// A state machine that stores every payload and responds with the number stored.
 #[derive(Default)]
-pub struct Journal {
+pub struct PayloadLog {
     entries: Arc<Mutex<Vec<Vec<u8>>>>,
 }
 
-impl StateMachine for Journal {
+impl StateMachine for PayloadLog {
     fn apply(&mut self, _index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
         let mut entries = self.entries.lock().unwrap();
         entries.push(payload.to_vec());
@@ -41,7 +41,7 @@ impl StateMachine for Journal {
     fn batch_applied(&mut self, _last_index: u64) {}
 
     fn image(&self) -> Box<dyn StateSnapshot> {
-        Box::new(JournalImage(self.entries.lock().unwrap().clone()))
+        Box::new(PayloadLogSnapshot(self.entries.lock().unwrap().clone()))
     }
 
     fn install(&mut self, _last_index: u64, reader: &mut dyn Read) -> Result<(), InstallError> {
@@ -53,9 +53,9 @@ impl StateMachine for Journal {
     }
 }
 
-struct JournalImage(Vec<Vec<u8>>);
+struct PayloadLogSnapshot(Vec<Vec<u8>>);
 
-impl StateSnapshot for JournalImage {
+impl StateSnapshot for PayloadLogSnapshot {
     fn write_to(&self, writer: &mut dyn Write) -> io::Result<()> {
         for entry in &self.0 {
             writer.write_all(entry)?;
@@ -65,7 +65,7 @@ impl StateSnapshot for JournalImage {
     }
 }
 
-/// Answers a relayed call with its own bytes and the sender's id.
+/// A relay handler that responds with the sender's ID and the request body.
 pub struct Echo;
 
 #[async_trait]
@@ -75,7 +75,7 @@ impl RelayHandler for Echo {
     }
 }
 
-/// A runtime that can be torn down under what runs on it.
+/// A Tokio runtime that can be shut down abruptly to simulate a crash.
 pub struct Machine {
     runtime: Mutex<Option<Runtime>>,
 }
@@ -93,7 +93,7 @@ impl Machine {
     }
 }
 
-/// Starts everything on one [`Machine`].
+/// A spawner that runs all tasks on one [`Machine`].
 struct OnMachine(Arc<Machine>);
 
 impl Spawner for OnMachine {
@@ -113,8 +113,8 @@ impl Spawner for OnMachine {
     }
 }
 
-/// A loopback address that no other test and no other process uses: 127/8 is all loopback, and the process id
-/// and a counter make the host.
+/// Returns a loopback address that no other test or process uses. The host is derived from the
+/// process ID and a counter, within 127.0.0.0/8.
 pub fn fresh_address() -> String {
     static NEXT: AtomicU32 = AtomicU32::new(1);
     let process = std::process::id();
@@ -128,8 +128,8 @@ pub fn fresh_address() -> String {
     )
 }
 
-/// Where one replica lives, over its restarts.
-pub struct Home {
+/// The name, address and data directory of a test replica, which persist across restarts.
+pub struct ReplicaSetup {
     pub name: String,
     pub address: String,
     pub dir: TempDir,
@@ -137,7 +137,7 @@ pub struct Home {
     pub initial_replicas: Vec<InitialReplica>,
 }
 
-impl Home {
+impl ReplicaSetup {
     pub fn new(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -155,12 +155,12 @@ impl Home {
         config
     }
 
-    pub async fn start(&self) -> Live {
+    pub async fn start(&self) -> TestReplica {
         self.restart_with(self.config()).await
     }
 
-    /// Starts it as soon as one that was killed has let go of port and directory.
-    pub async fn restart_with(&self, config: ReplicaConfig) -> Live {
+    /// Starts the replica, retrying until a killed instance has released the port and directory.
+    pub async fn restart_with(&self, config: ReplicaConfig) -> TestReplica {
         let clock = Clock::system();
         let deadline = clock.now() + Duration::from_secs(10);
         loop {
@@ -171,23 +171,27 @@ impl Home {
                 {
                     clock.sleep(Duration::from_millis(5)).await;
                 }
-                Err(error) => panic!("{} does not start: {error}", self.name),
+                Err(error) => panic!("{} did not start: {error}", self.name),
             }
         }
     }
 
-    pub async fn start_with(&self, config: ReplicaConfig) -> Result<Live, StartError> {
-        self.start_by(config, Clock::system()).await
+    pub async fn start_with(&self, config: ReplicaConfig) -> Result<TestReplica, StartError> {
+        self.start_with_clock(config, Clock::system()).await
     }
 
-    /// Starts it with callers that live by `clock`.
-    pub async fn start_by(&self, config: ReplicaConfig, clock: Clock) -> Result<Live, StartError> {
+    /// Starts the replica with `clock` as the callers' clock.
+    pub async fn start_with_clock(
+        &self,
+        config: ReplicaConfig,
+        clock: Clock,
+    ) -> Result<TestReplica, StartError> {
         let machine = Machine::new();
-        let journal = Journal::default();
-        let entries = Arc::clone(&journal.entries);
+        let payload_log = PayloadLog::default();
+        let entries = Arc::clone(&payload_log.entries);
         let parts = ReplicaParts {
             network: Arc::clone(&self.network),
-            state_machine: Box::new(journal),
+            state_machine: Box::new(payload_log),
             relay_handler: Arc::new(Echo),
             clock: clock.clone(),
             timers: Clock::system(),
@@ -196,7 +200,7 @@ impl Home {
         };
         let replica = Replica::start(config, parts).await;
         match replica {
-            Ok(replica) => Ok(Live { replica, entries, machine, clock }),
+            Ok(replica) => Ok(TestReplica { replica, entries, machine, clock }),
             Err(error) => {
                 machine.kill();
                 Err(error)
@@ -205,40 +209,40 @@ impl Home {
     }
 }
 
-/// Homes that form one group.
-pub fn homes(names: &[&str]) -> Vec<Home> {
-    let mut homes: Vec<Home> = names.iter().map(|name| Home::new(name)).collect();
-    let list: Vec<_> = homes
+/// Returns the setups of the named replicas, configured to form one group.
+pub fn setups(names: &[&str]) -> Vec<ReplicaSetup> {
+    let mut setups: Vec<ReplicaSetup> = names.iter().map(|name| ReplicaSetup::new(name)).collect();
+    let list: Vec<_> = setups
         .iter()
-        .map(|home| InitialReplica { name: home.name.clone(), address: home.address.clone() })
+        .map(|setup| InitialReplica { name: setup.name.clone(), address: setup.address.clone() })
         .collect();
-    for home in &mut homes {
-        home.initial_replicas = list.clone();
+    for setup in &mut setups {
+        setup.initial_replicas = list.clone();
     }
-    homes
+    setups
 }
 
-/// A running replica.
-pub struct Live {
+/// A running test replica.
+pub struct TestReplica {
     pub replica: Replica,
     pub entries: Arc<Mutex<Vec<Vec<u8>>>>,
     pub machine: Arc<Machine>,
     pub clock: Clock,
 }
 
-impl Live {
-    pub fn soon(&self) -> Instant {
+impl TestReplica {
+    pub fn default_deadline(&self) -> Instant {
         self.clock.now() + Duration::from_secs(5)
     }
 
     pub async fn write(&self, text: &str) -> u64 {
         let payload = Bytes::copy_from_slice(text.as_bytes());
-        self.replica.propose(payload, self.soon()).await.unwrap().index
+        self.replica.propose(payload, self.default_deadline()).await.unwrap().index
     }
 
-    /// What this replica has applied, after a read index.
+    /// Returns the applied payloads after a linearizable read.
     pub async fn read(&self) -> Vec<String> {
-        self.replica.read_index(self.soon()).await.unwrap();
+        self.replica.read_index(self.default_deadline()).await.unwrap();
         let entries = self.entries.lock().unwrap();
         entries.iter().map(|entry| String::from_utf8_lossy(entry).into_owned()).collect()
     }
@@ -247,32 +251,32 @@ impl Live {
         self.replica.status().local.unwrap()
     }
 
-    /// Ends all its tasks at once, as a kill does; its files stay.
+    /// Drops all of the replica's tasks immediately and keeps its files.
     pub fn kill(self) {
         self.machine.kill();
     }
 }
 
-impl Drop for Live {
+impl Drop for TestReplica {
     fn drop(&mut self) {
         self.machine.kill();
     }
 }
 
-/// Starts all of `homes`.
-pub async fn start_all(homes: &[Home]) -> Vec<Live> {
-    futures::future::join_all(homes.iter().map(Home::start)).await
+/// Starts all the given replicas concurrently.
+pub async fn start_all(setups: &[ReplicaSetup]) -> Vec<TestReplica> {
+    futures::future::join_all(setups.iter().map(ReplicaSetup::start)).await
 }
 
-/// The position of the replica that leads, once one does.
-pub async fn leader(replicas: &[Live]) -> usize {
+/// Waits for a leader and returns its index in `replicas`.
+pub async fn leader(replicas: &[TestReplica]) -> usize {
     within(Duration::from_secs(10), "no leader", async || {
         replicas.iter().position(|live| live.replica.leadership().borrow().local)
     })
     .await
 }
 
-/// Polls `probe` until it finds something.
+/// Polls `probe` until it returns a value, and panics after `limit`.
 pub async fn within<T>(limit: Duration, what: &str, probe: impl AsyncFn() -> Option<T>) -> T {
     let clock = Clock::system();
     let deadline = clock.now() + limit;
@@ -285,7 +289,7 @@ pub async fn within<T>(limit: Duration, what: &str, probe: impl AsyncFn() -> Opt
     }
 }
 
-/// Removes a directory's contents, as an operator who lost a disk would find it.
+/// Deletes a directory's contents to simulate a lost disk.
 pub fn wipe(dir: &Path) {
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -297,7 +301,7 @@ pub fn wipe(dir: &Path) {
     }
 }
 
-/// A spawner of the test's own runtime.
+/// Returns a spawner for the test's runtime.
 pub fn here() -> Arc<dyn Spawner> {
     SystemSpawner::current()
 }

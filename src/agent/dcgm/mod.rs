@@ -1,10 +1,10 @@
 //! Polls DCGM's health watches through `dcgmi`.
 //!
-//! | file | contents |
+//! | File | Contents |
 //! |---|---|
-//! | here | the polling loop and the output formats of `dcgmi` |
-//! | `incident` | what DCGM's messages mean, and their events |
-//! | `monitor` | which incidents are new, and which NVLinks were up |
+//! | `mod` | The polling loop and the parsers for `dcgmi` output |
+//! | `incident` | Classifies DCGM messages and converts them to health events |
+//! | `monitor` | Tracks reported incidents and NVLink state between polls |
 
 mod monitor;
 
@@ -23,21 +23,22 @@ use tokio::process::Command;
 
 use self::monitor::Monitor;
 use super::{
-    outbox::{GpuItem, Seen, Sighting},
+    outbox::{EventBatch, EventSource, GpuItem},
     shared::Shared,
     system::boot_id,
 };
 
-/// How often DCGM is asked; it looks at the GPUs itself, every 30 s unless it is told otherwise.
-const ASK_EVERY: Duration = Duration::from_secs(30);
-/// How long an answer may take.
-const LONGEST_CALL: Duration = Duration::from_secs(20);
-/// Bytes of an answer.
-const MAX_ANSWER: usize = 1 << 20;
-/// Answers in a row that cannot be used until a person is told.
-const TOLD_AFTER: u32 = 3;
+/// Polling interval for DCGM, which itself samples the GPUs every 30 s by default.
+const POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// Timeout for one `dcgmi` invocation.
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum size of `dcgmi` output in bytes.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+/// Number of consecutive failed polls before a warning is logged.
+const WARN_AFTER_FAILURES: u32 = 3;
 
-/// What `dcgmi health --check --json` prints: DCGM's `DcgmiOutputJson`, of which only what `Health.cpp` writes is read.
+/// The output of `dcgmi health --check --json` (DCGM's `DcgmiOutputJson`). Only the fields that
+/// `Health.cpp` writes are parsed.
 #[derive(Deserialize)]
 struct Report {
     #[serde(default)]
@@ -52,8 +53,9 @@ struct Part {
     children: BTreeMap<String, Part>,
 }
 
-/// Polls until the agent stops, and reports each incident when it appears. Violations of DCGM's policies are not followed:
-/// `dcgmi policy --reg` does not name the GPU, and the health watches and the driver cover the same errors.
+/// Polls DCGM until the agent stops, and reports each incident when it first appears. DCGM policy
+/// violations are not monitored: `dcgmi policy --reg` does not name the GPU, and the health watches
+/// and the driver cover the same errors.
 pub(super) async fn run(shared: &Shared) {
     let Some(program) = &shared.dcgm else { return };
     let boot = boot_id(&shared.config.proc_dir).unwrap_or_default();
@@ -64,20 +66,22 @@ pub(super) async fn run(shared: &Shared) {
         if !shared.is_resetting_gpus() {
             if !is_watching {
                 // Group 0 is all GPUs, and `a` is all systems.
-                is_watching = ask(shared, program, &["health", "-g", "0", "-s", "a"]).await.is_ok();
+                is_watching =
+                    run_dcgmi(shared, program, &["health", "-g", "0", "-s", "a"]).await.is_ok();
             }
             match poll(shared, program, &mut monitor).await {
                 Ok(()) => failures = 0,
                 Err(error) => {
                     (failures, is_watching) = (failures + 1, false);
-                    if failures == TOLD_AFTER {
+                    if failures == WARN_AFTER_FAILURES {
                         let program = program.display();
                         tracing::warn!(%program, error, "DCGM's health report cannot be read");
                     }
                 }
             }
         }
-        // A repair restarts the wait, so that the next poll sees fresh samples and links that have finished training.
+        // A repair restarts the wait, so that the next poll sees fresh samples and links that have
+        // finished training.
         loop {
             tokio::select! {
                 biased;
@@ -86,17 +90,18 @@ pub(super) async fn run(shared: &Shared) {
                     monitor.repaired();
                     is_watching = false;
                 }
-                () = shared.clock.sleep(ASK_EVERY) => break,
+                () = shared.clock.sleep(POLL_INTERVAL) => break,
             }
         }
     }
 }
 
 async fn poll(shared: &Shared, program: &Path, monitor: &mut Monitor) -> Result<(), String> {
-    let links = ask(shared, program, &["nvlink", "-s"]).await.ok().and_then(|text| links_up(&text));
-    let found = incidents(&ask(shared, program, &["health", "-g", "0", "-c", "-j"]).await?)?;
+    let links =
+        run_dcgmi(shared, program, &["nvlink", "-s"]).await.ok().and_then(|text| links_up(&text));
+    let found = incidents(&run_dcgmi(shared, program, &["health", "-g", "0", "-c", "-j"]).await?)?;
     if shared.is_resetting_gpus() {
-        // The reset began during this poll and takes the links down.
+        // A GPU reset began during this poll and takes the NVLinks down, so discard the results.
         return Ok(());
     }
     let mut next = monitor.clone();
@@ -107,32 +112,37 @@ async fn poll(shared: &Shared, program: &Path, monitor: &mut Monitor) -> Result<
     };
     let events = next.poll(links, found).iter().map(event).collect();
     let dcgm = (next.state != monitor.state).then(|| next.state.clone());
-    // If the outbox is full, the next poll finds the same incidents new again.
-    if shared.outbox.try_add(Sighting { events, dcgm, ..Sighting::by(Seen::Dcgm) }).is_ok() {
+    // If the outbox is full, keep the old state, so that the next poll reports the same incidents.
+    if shared
+        .outbox
+        .try_add(EventBatch { events, dcgm, ..EventBatch::by(EventSource::Dcgm) })
+        .is_ok()
+    {
         *monitor = next;
     }
     Ok(())
 }
 
-async fn ask(shared: &Shared, program: &Path, arguments: &[&str]) -> Result<String, String> {
+async fn run_dcgmi(shared: &Shared, program: &Path, arguments: &[&str]) -> Result<String, String> {
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    match run_program(&shared.clock, command, LONGEST_CALL, MAX_ANSWER).await {
+    match run_program(&shared.clock, command, CALL_TIMEOUT, MAX_RESPONSE_BYTES).await {
         Ok(Ok(ended)) if ended.status.success() => {
             Ok(String::from_utf8_lossy(&ended.output).into_owned())
         }
         Ok(Ok(ended)) => {
-            let said = String::from_utf8_lossy(&ended.output).trim().to_owned();
-            Err(format!("{}: {said}", ended.status))
+            let stdout_text = String::from_utf8_lossy(&ended.output).trim().to_owned();
+            Err(format!("{}: {stdout_text}", ended.status))
         }
-        Ok(Err(_)) => Err(format!("no answer within {LONGEST_CALL:?}")),
+        Ok(Err(_)) => Err(format!("no response within {CALL_TIMEOUT:?}")),
         Err(error) => Err(error.to_string()),
     }
 }
 
-/// Returns the incidents of GPUs. Other entities are skipped, such as `None`, under which DCGM reports an idle IMEX daemon.
+/// Parses the GPU incidents in a health report. Other entities are skipped, such as `None`, under
+/// which DCGM reports an idle IMEX daemon.
 fn incidents(text: &str) -> Result<Vec<Incident>, String> {
-    // Older builds print lines before the object.
+    // Older `dcgmi` builds print text before the JSON object.
     let json = text.find('{').map_or("", |start| &text[start..]);
     let report: Report = serde_json::from_str(json).map_err(|error| format!("{error}: {text}"))?;
     let gpus = report.body.get("GPU").map(|gpus| &gpus.children);
@@ -149,8 +159,9 @@ fn incidents(text: &str) -> Result<Vec<Incident>, String> {
     Ok(found)
 }
 
-/// Reads the output of `dcgmi nvlink -s` (`dcgmi/Nvlink.cpp`): `gpuId 0:`, then a line with one letter for each link, where `U`
-/// means up. Returns `None` if it lists no GPU.
+/// Returns the NVLinks that are up, or `None` if the output lists no GPU. The output of
+/// `dcgmi nvlink -s` (`dcgmi/Nvlink.cpp`) has `gpuId 0:`, followed by a line with one letter per
+/// link, where `U` means up.
 fn links_up(text: &str) -> Option<BTreeSet<GpuItem>> {
     let mut up: Option<BTreeSet<GpuItem>> = None;
     for (heading, states) in text.lines().zip(text.lines().skip(1)) {

@@ -10,28 +10,31 @@ const TRUNCATED_AT: usize = 64;
 /// Decides which of DCGM's incidents are faults that have not been reported yet.
 #[derive(Clone, Debug)]
 pub(super) struct Monitor {
-    /// What outlives a restart of the agent.
+    /// The state that is persisted across agent restarts.
     pub(super) state: DcgmState,
     /// The incidents of the last poll, other than XIDs.
     reported: BTreeSet<Incident>,
 }
 
 impl Monitor {
-    /// Continues from the saved state if it belongs to this boot. An empty boot ID is unknown and matches nothing.
+    /// Continues from the saved state if it belongs to this boot. An empty boot ID is unknown and
+    /// matches nothing.
     pub(super) fn resume(saved: Option<DcgmState>, boot: String) -> Self {
         let saved = saved.filter(|saved| !boot.is_empty() && saved.boot == boot);
         let state = saved.unwrap_or(DcgmState { boot, ..DcgmState::default() });
         Self { state, reported: BTreeSet::new() }
     }
 
-    /// Makes the next poll report every failure that the repair did not fix. XIDs are exempt: DCGM lists an XID until its host
-    /// engine restarts, even if the GPU has been reset (`m_gpuXidHistory` in `DcgmHealthWatch.cpp`).
+    /// Makes the next poll report every failure that a repair did not fix. XIDs are exempt, because
+    /// DCGM lists an XID until its host engine restarts, even if the GPU has been reset
+    /// (`m_gpuXidHistory` in `DcgmHealthWatch.cpp`).
     pub(super) fn repaired(&mut self) {
         self.reported.clear();
     }
 
-    /// Returns the incidents to report. `links_up` must have been read before `incidents`, or a link that came up between the
-    /// two would appear to have gone down. It is `None` if the link states could not be read.
+    /// Returns the incidents to report. `links_up` must have been read before `incidents`, or a
+    /// link that came up between the two would appear to have gone down. It is `None` if the link
+    /// states could not be read.
     pub(super) fn poll(
         &mut self,
         links_up: Option<BTreeSet<GpuItem>>,
@@ -80,7 +83,8 @@ impl Monitor {
         }
     }
 
-    /// The link states are the better evidence, because a health report also omits links that are disabled, as with MIG.
+    /// Returns whether an NVLink was up earlier in this boot. Link states are preferred to health
+    /// reports, which also omit disabled links (as with MIG).
     fn was_up(&self, link: GpuItem) -> bool {
         match self.state.has_link_states {
             true => self.state.links_up.contains(&link),
@@ -88,7 +92,8 @@ impl Monitor {
         }
     }
 
-    /// Turns links that went down into a failure, and drops those that were never up, as on a PCIe card without a bridge.
+    /// Converts NVLinks that went down into a failure. Ignores links that were never up, as on a
+    /// PCIe card without a bridge.
     fn with_evidence(&self, incident: Incident) -> Option<Incident> {
         let Problem::LinksDown(down) = &incident.problem else { return Some(incident) };
         let was_up = |&number: &u32| self.was_up(GpuItem { gpu: incident.gpu, number });
@@ -125,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn link_is_a_failure_only_if_it_was_up_in_this_boot() {
+    fn nvlink_down_is_a_failure_only_if_it_was_up_in_this_boot() {
         let mut monitor = monitor();
         assert_eq!(monitor.poll(up(&[2, 3]), down([0, 1])), []);
         let lost = restart(&monitor, "boot-1").poll(up(&[2]), down([0, 1, 3]));
@@ -142,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_reports_are_the_evidence_without_link_states() {
+    fn earlier_reports_show_lost_links_when_link_states_are_unavailable() {
         let mut monitor = monitor();
         assert_eq!(monitor.poll(None, down([0, 1])), []);
         assert_eq!(monitor.poll(None, down([0])), []);

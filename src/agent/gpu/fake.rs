@@ -4,31 +4,33 @@ use navarch_proto::api::{GpuInfo, GpuMetrics, HealthEvent};
 
 use super::{GpuError, GpuEvents, GpuSource, XidWatch};
 
-/// Memory of a fake GPU, bytes: 80 GiB, as an H100 has.
+/// Memory size of a fake GPU in bytes: 80 GiB, like an H100.
 const MEMORY: i64 = 80 << 30;
 
-/// GPUs that exist in figures only. Utilisation wanders, and heat, power and memory follow it.
+/// Simulated GPUs. Utilization follows a random walk, and temperature, power and memory usage are
+/// derived from it.
 #[derive(Debug)]
 pub struct FakeGpus {
     node_id: String,
-    /// Utilisation of each GPU, percent.
+    /// Utilization of each GPU, in percent.
     utilization: Mutex<Vec<f64>>,
-    news: Mutex<GpuEvents>,
+    buffer: Mutex<GpuEvents>,
 }
 
 impl FakeGpus {
-    /// `count` GPUs of the node `node_id`, which their UUIDs are made of.
+    /// Creates `count` fake GPUs whose UUIDs are derived from `node_id`.
     pub fn new(node_id: &str, count: usize) -> Self {
         Self {
             node_id: node_id.to_owned(),
             utilization: Mutex::new((0..count).map(|_| rand::random_range(20.0..90.0)).collect()),
-            news: Mutex::new(GpuEvents::default()),
+            buffer: Mutex::new(GpuEvents::default()),
         }
     }
 
-    /// Makes a GPU report trouble with the next report; counted as dropped when too many wait already.
+    /// Queues a health event for the next report. If the buffer is full, an event is dropped and
+    /// counted.
     pub fn inject(&self, event: HealthEvent) {
-        self.news.lock().unwrap_or_else(PoisonError::into_inner).add_event(event);
+        self.buffer.lock().unwrap_or_else(PoisonError::into_inner).add_event(event);
     }
 }
 
@@ -57,9 +59,9 @@ impl GpuSource for FakeGpus {
 
     #[allow(
         clippy::cast_possible_truncation,
-        reason = "all values are far inside their types: percent, degrees, watts, bytes"
+        reason = "percentages, degrees, watts and bytes all fit their types"
     )]
-    #[allow(clippy::cast_precision_loss, reason = "the figure is made up")]
+    #[allow(clippy::cast_precision_loss, reason = "the value is simulated")]
     fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
         let mut gpus = self.utilization.lock().unwrap_or_else(PoisonError::into_inner);
         let samples = gpus.iter_mut().enumerate().map(|(index, utilization)| {
@@ -77,7 +79,7 @@ impl GpuSource for FakeGpus {
     }
 
     fn take_news(&self) -> GpuEvents {
-        std::mem::take(&mut *self.news.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.buffer.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn xid_watch(&self) -> XidWatch {
@@ -89,9 +91,8 @@ impl GpuSource for FakeGpus {
 mod tests {
     use super::*;
 
-    /// Without it a fake node would be judged unhealthy for figures that no GPU has.
     #[test]
-    fn figures_stay_plausible() {
+    fn fake_gpu_metrics_stay_in_plausible_ranges() {
         let gpus = FakeGpus::new("n1", 8);
         assert_eq!(gpus.describe().unwrap().len(), 8);
         for _ in 0..1_000 {

@@ -1,18 +1,18 @@
-//! The GPUs of a node.
+//! Access to the node's GPUs.
 //!
-//! | here | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`GpuSource`] (`source`) | what the agent asks of GPUs |
-//! | [`NvmlGpus`] | NVIDIA's library, loaded at run time, with its XID events, memory errors and heat |
-//! | `nvml_library` | that library, which is closed while GPUs are reset and loaded again after a failure |
-//! | `nvml_readings` | metrics and processes of one GPU, each of which may be unknown |
-//! | [`GpuEvents`] (`events`), [`GpuReading`] | what they have to tell: events, and readings of counters and temperatures |
-//! | `counters` | events of readings: figures that only grow, and heat |
-//! | [`FakeGpus`] | plausible figures without hardware |
-//! | [`NoGpus`] | none, and why |
-//! | `pci` | which GPU sits where |
-//! | `repair_state` | what GPUs say of their own repair |
-//! | `probe` | asks a source that may hang from a thread of its own |
+//! | [`GpuSource`] (`source`) | The agent's interface to GPUs |
+//! | [`NvmlGpus`] | Real GPUs through NVML: XID events, memory errors and temperatures |
+//! | `nvml_library` | Loads NVML, closes it during GPU resets, and reloads it after a failure |
+//! | `nvml_readings` | Metrics and processes of one GPU, each of which may be unknown |
+//! | [`GpuEvents`] (`events`), [`GpuReading`] | Buffered events, error counters and temperatures |
+//! | `counters` | Derives events from error counters and temperatures |
+//! | [`FakeGpus`] | Simulated GPUs with plausible metrics |
+//! | [`NoGpus`] | A source without GPUs |
+//! | `pci` | Maps PCI addresses to GPUs |
+//! | `repair_state` | The recovery actions that GPUs request |
+//! | `probe` | Queries a source on a dedicated thread, because the driver may hang |
 
 mod counters;
 mod events;
@@ -31,7 +31,7 @@ use std::sync::Arc;
 use navarch_host::{Clock, Spawner};
 
 pub(super) use counters::Counters;
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released name")]
 pub use events::GpuNews;
 pub use events::{GpuEvents, GpuReading};
 pub use fake::FakeGpus;
@@ -42,7 +42,8 @@ pub(super) use pci::{GpuMap, PciAddress};
 pub(super) use probe::GpuProbe;
 pub use source::{DriverFault, DriverFaultKind, GpuError, GpuSource, XidWatch};
 
-/// Returns the GPUs that NVML finds on this machine. While NVML is absent or does not start, the source reports why and keeps trying.
+/// Returns the GPUs that NVML finds on this machine. While NVML is absent or does not start, the
+/// source reports why and keeps trying.
 pub fn detect(clock: &Clock, spawner: &dyn Spawner) -> Arc<dyn GpuSource> {
     Arc::new(NvmlGpus::watch(NvmlLibrary::load(), clock.clone(), spawner))
 }
@@ -53,9 +54,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a machine without the library could not run an agent; with it, its GPUs might not be read.
     #[tokio::test]
-    async fn what_is_detected_answers() {
+    async fn detected_source_is_consistent_with_or_without_nvml() {
         let source = detect(&Clock::system(), &*SystemSpawner::current());
         let described = source.describe().unwrap_or_default();
         assert_eq!(source.sample().unwrap_or_default().len(), described.len());

@@ -2,19 +2,19 @@ use navarch_proto::api::{GpuInfo, GpuMetrics};
 
 use super::{GpuError, GpuEvents, GpuSource, XidWatch};
 
-/// No GPUs.
+/// A GPU source that has no GPUs.
 #[derive(Clone, Debug, Default)]
 pub struct NoGpus {
     reason: String,
 }
 
 impl NoGpus {
-    /// None that can be seen, for this reason.
+    /// Creates an empty source that records why no GPUs are visible.
     pub fn because(reason: String) -> Self {
         Self { reason }
     }
 
-    /// Why there are none; empty: none were looked for.
+    /// Returns why no GPUs are visible, or an empty string if detection was not attempted.
     pub fn reason(&self) -> &str {
         &self.reason
     }

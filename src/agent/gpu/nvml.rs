@@ -27,54 +27,56 @@ use nvml_wrapper::{
     struct_wrappers::event::EventData,
 };
 
-/// How long the watching thread waits before it looks whether it is still wanted, milliseconds.
+/// Timeout in milliseconds for one wait for XID events, after which the watcher thread checks for
+/// shutdown.
 const WAIT_MS: u32 = 1_000;
-/// How long the watching thread waits before it tries again to load a library that did not start.
+/// Delay before the watcher thread retries loading NVML after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// Counters and temperatures are read once in so many waits.
+/// Counters and temperatures are read on every Nth iteration of the watcher loop.
 const READ_EVERY: u64 = 10;
-/// A GPU that tells neither where it slows down nor whether it does is hot from here on, degrees Celsius.
+/// Fallback thermal threshold in degrees Celsius, for GPUs that report neither a threshold nor
+/// throttle reasons.
 const HOT: u32 = 85;
 
-/// The GPUs that NVIDIA's library finds; the library is loaded at run time.
+/// A GPU source backed by NVIDIA's NVML library, which is loaded at run time.
 pub struct NvmlGpus {
     watch: Arc<Watch>,
 }
 
-/// What the thread that watches the GPUs shares with the source.
+/// State shared between the GPU source and its watcher thread.
 struct Watch {
     library: NvmlLibrary,
     clock: Clock,
-    news: Mutex<GpuEvents>,
+    buffer: Mutex<GpuEvents>,
     watching: AtomicBool,
-    blind: Mutex<String>,
+    unwatched_reason: Mutex<String>,
 }
 
 impl NvmlGpus {
-    /// Loads the library and starts a thread that waits for XID events and reads error counters and temperatures.
+    /// Loads NVML and starts a thread that waits for XID events and reads error counters and
+    /// temperatures.
     ///
     /// # Errors
-    ///
-    /// The library is absent, or finds no driver.
+    /// Fails if the library is missing or the driver is not running.
     pub fn open(clock: Clock, spawner: &dyn Spawner) -> Result<Self, GpuError> {
         let library = NvmlLibrary::load();
         library.get()?;
         Ok(Self::watch(library, clock, spawner))
     }
 
-    /// Starts the thread, which also loads the library again for as long as it does not start.
+    /// Starts the watcher thread, which also retries loading NVML until it succeeds.
     pub(super) fn watch(library: NvmlLibrary, clock: Clock, spawner: &dyn Spawner) -> Self {
         let watch = Arc::new(Watch {
             library,
             clock,
-            news: Mutex::new(GpuEvents::default()),
+            buffer: Mutex::new(GpuEvents::default()),
             watching: AtomicBool::new(false),
-            blind: Mutex::new("the watch has not begun".to_owned()),
+            unwatched_reason: Mutex::new("the watcher has not started yet".to_owned()),
         });
         let shared = Arc::downgrade(&watch);
         let body = move || watch_library(&shared);
         if let Err(error) = spawner.thread("gpu watch", Box::new(body)) {
-            watch.ended(&format!("its thread did not start: {error}"));
+            watch.ended(&format!("the watcher thread failed to start: {error}"));
         }
         Self { watch }
     }
@@ -83,7 +85,7 @@ impl NvmlGpus {
         nvml.device_count().map_err(|error| self.watch.library.failed("count the GPUs", &error))
     }
 
-    /// Queries every GPU, and fails if the query fails for one.
+    /// Runs `query` on every GPU, and fails if any query fails.
     fn of_each<T>(
         &self,
         verb: &str,
@@ -110,7 +112,8 @@ fn describe_one(
         uuid: device.uuid()?,
         name: device.name()?,
         pci_bus_id: device.pci_info()?.bus_id,
-        // Some boards do not tell (MIG without the right to, memory that is shared with the CPU), and are GPUs all the same.
+        // Some GPUs do not report their memory size (MIG without privileges, memory shared with the
+        // CPU) but must still be registered.
         memory_total: device.memory_info().map_or(0, |memory| bytes(memory.total)),
         driver_version: driver.to_owned(),
         cuda_version: cuda.to_owned(),
@@ -143,9 +146,10 @@ impl GpuSource for NvmlGpus {
             gpu.map_err(|error| library.failed(&format!("describe GPU {index}"), &error))
         });
         let (gpus, lost): (Vec<_>, Vec<_>) = described.partition(Result::is_ok);
-        // One that is lost must not keep the others from being registered: that it is missing is seen there.
+        // A lost GPU must not prevent the others from being registered. The group notices that the
+        // count is too low.
         if let Some(Err(error)) = lost.first().filter(|_| !gpus.is_empty()) {
-            tracing::warn!(%error, "a GPU is left out");
+            tracing::warn!(%error, "skipping a GPU that cannot be queried");
         }
         if gpus.is_empty() { lost } else { gpus }.into_iter().collect()
     }
@@ -171,7 +175,7 @@ impl GpuSource for NvmlGpus {
     }
 
     fn take_news(&self) -> GpuEvents {
-        std::mem::take(&mut *self.watch.news())
+        std::mem::take(&mut *self.watch.buffer())
     }
 
     fn xid_watch(&self) -> XidWatch {
@@ -183,25 +187,26 @@ impl GpuSource for NvmlGpus {
         if self.watch.watching.load(Ordering::Acquire) {
             return XidWatch::Watching;
         }
-        let reason = self.watch.blind.lock().unwrap_or_else(PoisonError::into_inner);
+        let reason = self.watch.unwatched_reason.lock().unwrap_or_else(PoisonError::into_inner);
         XidWatch::Blind(reason.clone())
     }
 }
 
 impl Watch {
     fn ended(&self, reason: &str) {
-        reason.clone_into(&mut self.blind.lock().unwrap_or_else(PoisonError::into_inner));
+        reason
+            .clone_into(&mut self.unwatched_reason.lock().unwrap_or_else(PoisonError::into_inner));
         self.watching.store(false, Ordering::Release);
     }
 
-    fn news(&self) -> MutexGuard<'_, GpuEvents> {
-        self.news.lock().unwrap_or_else(PoisonError::into_inner)
+    fn buffer(&self) -> MutexGuard<'_, GpuEvents> {
+        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Watches the GPUs whenever the library is there, until nobody holds the watch any more.
+/// Runs the watcher thread until the source is dropped, reloading NVML as needed.
 fn watch_library(shared: &Weak<Watch>) {
-    // Nobody sends: waiting for it is a pause that needs no runtime.
+    // A receive timeout on an unused channel serves as a sleep that needs no async runtime.
     let (_sender, pause) = sync_channel::<()>(0);
     while let Some(watch) = shared.upgrade() {
         watch.library.retry();
@@ -219,7 +224,7 @@ fn watch_library(shared: &Weak<Watch>) {
     }
 }
 
-/// Waits for XIDs and reads counters until the library is to be let go of, or nobody holds the watch any more.
+/// Waits for XIDs and reads counters until NVML is released or the source is dropped.
 fn watch_gpus(nvml: &Arc<Nvml>, shared: &Weak<Watch>) {
     let (_sender, pause) = sync_channel::<()>(0);
     let (mut set, mut repairs) = (None, RepairStates::default());
@@ -240,12 +245,12 @@ fn watch_gpus(nvml: &Arc<Nvml>, shared: &Weak<Watch>) {
         match waited {
             Ok(data) => {
                 let event = health_event(&data, watch.clock.wall_ms());
-                watch.news().add_event(event);
+                watch.buffer().add_event(event);
             }
             Err(NvmlError::Timeout) => {}
             Err(error) => {
                 set = None;
-                blind(shared, &format!("waiting for XIDs failed: {error}"));
+                mark_unwatched(shared, &format!("waiting for XIDs failed: {error}"));
             }
         }
         if round.is_multiple_of(READ_EVERY) {
@@ -254,7 +259,8 @@ fn watch_gpus(nvml: &Arc<Nvml>, shared: &Weak<Watch>) {
     }
 }
 
-/// Begins to wait for XIDs, again after the loss of a GPU has ended that; none: it cannot be waited for.
+/// Subscribes to XID events, initially and after a lost GPU has broken the subscription. Returns
+/// `None` on failure.
 fn begin<'a>(nvml: &'a Nvml, shared: &Weak<Watch>) -> Option<EventSet<'a>> {
     match register(nvml) {
         Ok(set) => {
@@ -263,13 +269,13 @@ fn begin<'a>(nvml: &'a Nvml, shared: &Weak<Watch>) -> Option<EventSet<'a>> {
             Some(set)
         }
         Err(reason) => {
-            blind(shared, &reason);
+            mark_unwatched(shared, &reason);
             None
         }
     }
 }
 
-/// Of all GPUs that are there: one that is lost has told its last XID.
+/// Registers for XID events on all GPUs. Lost GPUs are skipped, because they emit no more XIDs.
 fn register(nvml: &Nvml) -> Result<EventSet<'_>, String> {
     let count = nvml.device_count().map_err(|error| error.to_string())?;
     let mut set = nvml.create_event_set().map_err(|error| error.to_string())?;
@@ -277,11 +283,11 @@ fn register(nvml: &Nvml) -> Result<EventSet<'_>, String> {
     for index in 0..count {
         match nvml.device_by_index(index).and_then(|device| device.uuid().map(|_| device)) {
             Ok(device) => {
-                set = device
-                    .register_events(EventTypes::CRITICAL_XID_ERROR, set)
-                    .map_err(|error| format!("GPU {index} does not tell its XIDs: {error}"))?;
+                set = device.register_events(EventTypes::CRITICAL_XID_ERROR, set).map_err(
+                    |error| format!("cannot subscribe to XID events of GPU {index}: {error}"),
+                )?;
             }
-            Err(error) => lost = Some(format!("GPU {index} does not answer: {error}")),
+            Err(error) => lost = Some(format!("GPU {index} does not respond: {error}")),
         }
     }
     match lost {
@@ -290,14 +296,15 @@ fn register(nvml: &Nvml) -> Result<EventSet<'_>, String> {
     }
 }
 
-fn blind(shared: &Weak<Watch>, reason: &str) {
+fn mark_unwatched(shared: &Weak<Watch>, reason: &str) {
     if let Some(watch) = shared.upgrade() {
-        tracing::warn!(reason, "the driver's XID events are not watched");
+        tracing::warn!(reason, "cannot watch the driver's XID events");
         watch.ended(reason);
     }
 }
 
-/// Reads counters, temperatures and the state of repairs of all GPUs; one that does not answer is the checks' affair.
+/// Reads the counters, temperature and repair state of each GPU. Unresponsive GPUs are skipped,
+/// because the health checks report them.
 fn read_gpus(nvml: &Nvml, watch: &Watch, repairs: &mut RepairStates) {
     let wall_ms = watch.clock.wall_ms();
     for index in 0..nvml.device_count().unwrap_or(0) {
@@ -306,7 +313,7 @@ fn read_gpus(nvml: &Nvml, watch: &Watch, repairs: &mut RepairStates) {
         let errors = |kind| device.total_ecc_errors(kind, EccCounter::Volatile).ok();
         let gpu_index = i32::try_from(index).unwrap_or(i32::MAX);
         let events = repairs.read(&device, (gpu_index, &uuid), wall_ms);
-        events.into_iter().for_each(|event| watch.news().add_event(event));
+        events.into_iter().for_each(|event| watch.buffer().add_event(event));
         let temperature = device.temperature(TemperatureSensor::Gpu).ok();
         let reading = GpuReading {
             gpu_index,
@@ -317,12 +324,13 @@ fn read_gpus(nvml: &Nvml, watch: &Watch, repairs: &mut RepairStates) {
             temperature,
             slowdown: slowdown(&device, temperature),
         };
-        watch.news().add_reading(reading);
+        watch.buffer().add_reading(reading);
     }
 }
 
-/// Where the GPU begins to slow down, degrees Celsius. Newer ones have no such figure, since theirs counts down from a limit that
-/// they keep to themselves; they tell whether they are slow because of heat.
+/// Returns the GPU's thermal slowdown threshold in degrees Celsius. Newer GPUs report only a margin
+/// to an undisclosed limit, so their current temperature is returned while they are thermally
+/// throttled.
 fn slowdown(device: &Device<'_>, temperature: Option<u32>) -> Option<u32> {
     if let Ok(limit) = device.temperature_threshold(TemperatureThreshold::Slowdown) {
         return Some(limit);

@@ -7,14 +7,14 @@ use nvml_wrapper::{Nvml, error::NvmlError};
 
 use super::{DriverFault, DriverFaultKind, GpuError};
 
-/// How often, and how many times, it is looked whether everybody has let go of the library.
-const LOOKS: (Duration, u32) = (Duration::from_millis(50), 80);
+/// Interval and number of polls while waiting for other threads to drop their NVML handles.
+const RELEASE_POLL: (Duration, u32) = (Duration::from_millis(50), 80);
 
-/// NVIDIA's library, loaded at run time. It keeps the GPUs open, and a GPU that any program has open cannot be reset
-/// (nvidia-smi(1), `--gpu-reset`): so it can be let go of for a while.
+/// A releasable handle to NVML, which is loaded at run time. NVML keeps the GPUs open, and an open
+/// GPU cannot be reset (nvidia-smi(1), `--gpu-reset`), so the handle must be released for a reset.
 #[derive(Default)]
 pub(super) struct NvmlLibrary {
-    /// It is never locked during a call to the driver, which may hang.
+    /// This mutex is never held during a driver call, because the driver may hang.
     state: Mutex<State>,
 }
 
@@ -22,19 +22,20 @@ pub(super) struct NvmlLibrary {
 struct State {
     nvml: Option<Arc<Nvml>>,
     is_released: bool,
-    /// Why the last attempt to load the library failed, or why the driver stopped since.
+    /// Why the last attempt to load NVML failed, or why the driver has stopped since then.
     fault: Option<DriverFault>,
 }
 
 impl NvmlLibrary {
-    /// Makes the first attempt to load the library; [`Self::fault`] has the result.
+    /// Makes the first attempt to load NVML. [`Self::fault`] reports a failure.
     pub(super) fn load() -> Self {
         let library = Self::default();
         library.retry();
         library
     }
 
-    /// Returns the library, and loads it if it was released. After a failure only [`Self::retry`] loads it.
+    /// Returns the NVML handle, reloading NVML if needed after a reset. After a failure, only
+    /// [`Self::retry`] reloads it.
     pub(super) fn get(&self) -> Result<Arc<Nvml>, GpuError> {
         if self.fault().is_none() {
             self.retry();
@@ -47,7 +48,7 @@ impl NvmlLibrary {
         }
     }
 
-    /// Loads the library, unless it is loaded or released.
+    /// Loads NVML, unless it is already loaded or has been released for a reset.
     pub(super) fn retry(&self) {
         let is_wanted = |state: &State| state.nvml.is_none() && !state.is_released;
         if !is_wanted(&self.lock()) {
@@ -69,12 +70,13 @@ impl NvmlLibrary {
         }
     }
 
-    /// Returns why the driver is not running.
+    /// Returns why the driver is not running, or `None` if there is no fault.
     pub(super) fn fault(&self) -> Option<DriverFault> {
         self.lock().fault.clone()
     }
 
-    /// Converts the error of a call. If it shows that the driver has stopped, the library is closed so that it can be loaded again.
+    /// Converts an NVML error. If the error shows that the driver has stopped, also closes NVML so
+    /// that it can be reloaded.
     pub(super) fn failed(&self, what: &str, error: &NvmlError) -> GpuError {
         if matches!(
             error,
@@ -89,30 +91,30 @@ impl NvmlLibrary {
         GpuError(format!("NVML could not {what}: {error}"))
     }
 
-    /// Whether the holder of `nvml` may keep it.
+    /// Returns whether `nvml` is still the current handle. The caller must drop a stale handle.
     pub(super) fn is_current(&self, nvml: &Arc<Nvml>) -> bool {
         self.lock().nvml.as_ref().is_some_and(|current| Arc::ptr_eq(current, nvml))
     }
 
-    /// Lets go of the library, and waits until the others have.
+    /// Releases NVML and waits up to 4 seconds for other threads to drop their handles.
     pub(super) fn release(&self) {
         let held = {
             let mut state = self.lock();
             state.is_released = true;
             state.nvml.take()
         };
-        // Nobody sends: waiting for it is a pause that needs no runtime.
+        // A receive timeout on an unused channel serves as a sleep that needs no async runtime.
         let (_sender, pause) = sync_channel::<()>(0);
-        for _ in 0..LOOKS.1 {
+        for _ in 0..RELEASE_POLL.1 {
             if held.as_ref().is_none_or(|nvml| Arc::strong_count(nvml) == 1) {
                 return;
             }
-            let _ = pause.recv_timeout(LOOKS.0);
+            let _ = pause.recv_timeout(RELEASE_POLL.0);
         }
-        tracing::warn!("the GPU driver still answers a question while the GPUs are to be reset");
+        tracing::warn!("a GPU driver call is still in progress and may block the GPU reset");
     }
 
-    /// Has the library loaded again when it is asked next.
+    /// Allows NVML to be reloaded on its next use.
     pub(super) fn resume(&self) {
         self.lock().is_released = false;
     }
@@ -123,7 +125,7 @@ impl NvmlLibrary {
 }
 
 impl State {
-    /// Logs each cause once, however often the library is tried.
+    /// Records a driver fault. It is logged only if it differs from the previous one.
     fn set_fault(&mut self, fault: DriverFault) {
         let reason = &fault.reason;
         match fault.kind {
@@ -139,7 +141,8 @@ impl State {
 
 fn init() -> Result<Nvml, DriverFault> {
     let loaded = match Nvml::init() {
-        // The name without a number belongs to development packages: a machine that only runs GPUs lacks it.
+        // The unversioned library name comes with development packages, so production machines may
+        // lack it.
         Err(first) => match Nvml::builder().lib_path("libnvidia-ml.so.1".as_ref()).init() {
             Err(NvmlError::LibloadingError(_)) => Err(first),
             second => second,

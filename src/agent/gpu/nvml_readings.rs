@@ -1,14 +1,16 @@
-//! Metrics and processes of one GPU. With MIG, NVML provides no utilization, and it provides memory and processes only to privileged
-//! callers (nvml.h, the notes on `nvmlDeviceGetUtilizationRates`, `nvmlDeviceGetMemoryInfo` and
-//! `nvmlDeviceGetComputeRunningProcesses_v3`).
+//! Metrics and processes of one GPU. With MIG, NVML provides no utilization, and it provides memory
+//! and processes only to privileged callers (nvml.h, the notes on `nvmlDeviceGetUtilizationRates`,
+//! `nvmlDeviceGetMemoryInfo` and `nvmlDeviceGetComputeRunningProcesses_v3`).
 
 use navarch_proto::api::GpuMetrics;
 use nvml_wrapper::{Nvml, enum_wrappers::device::TemperatureSensor, error::NvmlError};
 
-/// Reads the metrics of a GPU. A reading that fails is unknown; an error means that the GPU does not respond.
+/// Reads the metrics of a GPU. A reading that fails is unknown; an error means that the GPU does
+/// not respond.
 pub(super) fn sample(nvml: &Nvml, index: u32) -> Result<GpuMetrics, NvmlError> {
     let device = nvml.device_by_index(index)?;
-    // The temperature shows whether the GPU responds, unless this board or this user cannot have it.
+    // A failed temperature query means that the GPU is unresponsive, unless the query is
+    // unsupported or not permitted.
     let temperature = match device.temperature(TemperatureSensor::Gpu) {
         Err(error) if !is_unavailable(&error) => return Err(error),
         reading => reading.ok(),
@@ -34,7 +36,7 @@ pub(super) fn processes(nvml: &Nvml, index: u32) -> Result<u32, NvmlError> {
         Ok(compute.saturating_add(device.running_graphics_processes_count()?))
     });
     match counted {
-        // Such a GPU runs no work that a repair could wait for.
+        // A GPU that is lost or needs a reset runs no work that a repair should wait for.
         Err(NvmlError::GpuLost | NvmlError::ResetRequired) => Ok(0),
         counted => counted,
     }

@@ -5,7 +5,8 @@ use std::{
 
 use navarch_proto::api::GpuInfo;
 
-/// Where a GPU sits; functions of one device are one GPU.
+/// A GPU's PCI address. The function number is ignored, because all functions of a device belong to
+/// one GPU.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PciAddress {
     domain: u32,
@@ -13,7 +14,7 @@ pub(crate) struct PciAddress {
     device: u8,
 }
 
-/// `PCI:0000:65:00`, `0000:65:00.0` and NVML's `00000000:65:00.0` are the same.
+/// Accepts the equivalent forms `PCI:0000:65:00`, `0000:65:00.0` and NVML's `00000000:65:00.0`.
 impl FromStr for PciAddress {
     type Err = ();
 
@@ -34,13 +35,13 @@ impl FromStr for PciAddress {
     }
 }
 
-/// Which GPU sits where, as far as the driver has ever told this agent: one that fell off the bus is not described
-/// any more, and its XIDs are its own still.
+/// Maps PCI addresses to GPU indexes and UUIDs. Entries are kept after a GPU falls off the bus, so
+/// that its XIDs can still be attributed to it.
 #[derive(Debug, Default)]
 pub(crate) struct GpuMap(Mutex<Vec<(PciAddress, i32, String)>>);
 
 impl GpuMap {
-    /// Takes over what the driver describes now.
+    /// Adds or updates the entries for the given GPUs.
     pub(crate) fn learn(&self, gpus: &[GpuInfo]) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         for gpu in gpus {
@@ -56,7 +57,7 @@ impl GpuMap {
         known.iter().rfind(|(_, other, _)| *other == index).map(|(_, _, uuid)| uuid.clone())
     }
 
-    /// Index and UUID of the GPU at `address`.
+    /// Returns the index and UUID of the GPU at `address`.
     pub(crate) fn at(&self, address: PciAddress) -> Option<(i32, String)> {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let found = known.iter().find(|(other, _, _)| *other == address);
@@ -68,9 +69,8 @@ impl GpuMap {
 mod tests {
     use super::*;
 
-    /// Without it an XID would be counted against no GPU, or against the wrong one.
     #[test]
-    fn addresses_are_the_same_however_they_are_written() {
+    fn pci_address_formats_resolve_to_the_same_gpu() {
         let map = GpuMap::default();
         let gpu = |index: i32, pci: &str| GpuInfo {
             index,
@@ -94,6 +94,6 @@ mod tests {
         }
         map.learn(&[gpu(3, "00000000:A1:00.0")]);
         assert_eq!(map.at("0000:a1:00".parse().unwrap()), Some((3, "GPU-3".to_owned())));
-        assert!(map.at("0000:65:00".parse().unwrap()).is_some(), "what was known stays known");
+        assert!(map.at("0000:65:00".parse().unwrap()).is_some(), "earlier entries should be kept");
     }
 }

@@ -6,16 +6,17 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::{GpuError, GpuSource};
 
-/// How long a driver may take; a hung one never answers.
+/// Timeout for one GPU driver query. A hung driver never responds.
 const LIMIT: Duration = Duration::from_secs(5);
 
 type GpuQuery = Box<dyn FnOnce(&dyn GpuSource) + Send>;
 
-/// Asks a GPU source without ever being held up by it.
+/// Queries a GPU source with a timeout, so that a hung driver cannot block the agent.
 pub(crate) struct GpuProbe {
     source: Arc<dyn GpuSource>,
     clock: Clock,
-    /// The thread that asks a source which may block; it takes one question at a time.
+    /// Sends queries, one at a time, to the thread that calls a blocking source. `None` if the
+    /// source never blocks.
     thread: Option<mpsc::Sender<GpuQuery>>,
 }
 
@@ -27,11 +28,11 @@ impl GpuProbe {
     ) -> io::Result<Self> {
         let mut thread = None;
         if source.may_block() {
-            let (sender, mut questions) = mpsc::channel::<GpuQuery>(1);
-            let asked = Arc::clone(&source);
+            let (sender, mut queries) = mpsc::channel::<GpuQuery>(1);
+            let thread_source = Arc::clone(&source);
             let body = move || {
-                while let Some(question) = questions.blocking_recv() {
-                    question(&*asked);
+                while let Some(query) = queries.blocking_recv() {
+                    query(&*thread_source);
                 }
             };
             spawner.thread("gpu probe", Box::new(body))?;
@@ -44,50 +45,50 @@ impl GpuProbe {
         &*self.source
     }
 
-    /// The GPUs as they are registered.
+    /// Returns the GPU inventory for registration.
     pub(crate) async fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
-        self.ask(|source| source.describe()).await
+        self.run_query(|source| source.describe()).await
     }
 
-    /// Figures of all GPUs now.
+    /// Returns the current metrics of all GPUs.
     pub(crate) async fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
-        self.ask(|source| source.sample()).await
+        self.run_query(|source| source.sample()).await
     }
 
-    /// How many programs use the GPUs.
+    /// Returns the number of processes that use the GPUs.
     pub(crate) async fn processes(&self) -> Result<u32, GpuError> {
-        self.ask(|source| source.processes()).await
+        self.run_query(|source| source.processes()).await
     }
 
-    /// Lets go of the GPUs.
+    /// Releases the agent's handles on the GPUs.
     pub(crate) async fn release(&self) -> Result<(), GpuError> {
         let release = |source: &dyn GpuSource| {
             source.release();
             Ok(())
         };
-        self.ask(release).await
+        self.run_query(release).await
     }
 
-    async fn ask<T: Send + 'static>(
+    async fn run_query<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&dyn GpuSource) -> Result<T, GpuError> + Send + 'static,
+        query: impl FnOnce(&dyn GpuSource) -> Result<T, GpuError> + Send + 'static,
     ) -> Result<T, GpuError> {
         let Some(thread) = &self.thread else {
-            return question(&*self.source);
+            return query(&*self.source);
         };
         let (sender, answer) = oneshot::channel();
-        let asked: GpuQuery = Box::new(move |source| {
-            // Whoever asked may have given up.
-            let _ = sender.send(question(source));
+        let boxed_query: GpuQuery = Box::new(move |source| {
+            // The caller may have timed out and dropped the receiver.
+            let _ = sender.send(query(source));
         });
         let exchange = async {
-            thread.send(asked).await.ok()?;
+            thread.send(boxed_query).await.ok()?;
             answer.await.ok()
         };
         match self.clock.timeout(LIMIT, exchange).await {
             Ok(Some(answer)) => answer,
-            Ok(None) => Err(GpuError("the thread that asks the GPU driver has ended".to_owned())),
-            Err(_) => Err(GpuError(format!("the GPU driver did not answer within {LIMIT:?}"))),
+            Ok(None) => Err(GpuError("the GPU probe thread has exited".to_owned())),
+            Err(_) => Err(GpuError(format!("the GPU driver did not respond within {LIMIT:?}"))),
         }
     }
 }
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
     use crate::gpu::{GpuEvents, XidWatch};
 
-    /// A driver that hangs until the other end is dropped.
+    /// A driver that hangs until the channel's sender is dropped.
     struct Hanging(Mutex<std_mpsc::Receiver<()>>);
 
     impl GpuSource for Hanging {
@@ -131,9 +132,8 @@ mod tests {
         }
     }
 
-    /// Without it a hung driver would silence the whole node instead of being reported.
     #[tokio::test]
-    async fn a_driver_that_hangs_is_given_up_and_asked_again_later() {
+    async fn probe_times_out_on_hung_driver_and_recovers_later() {
         let (held, released) = std_mpsc::channel();
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
@@ -141,7 +141,7 @@ mod tests {
         let spawner = SystemSpawner::current();
         let probe = GpuProbe::start(source, clock, &*spawner).unwrap();
         let (first, ()) = tokio::join!(probe.describe(), fake.advance(LIMIT));
-        assert!(first.unwrap_err().0.contains("did not answer"));
+        assert!(first.unwrap_err().0.contains("did not respond"));
         let (second, ()) = tokio::join!(probe.sample(), fake.advance(LIMIT));
         assert!(second.is_err());
         drop(held);

@@ -14,14 +14,15 @@ use nvml_wrapper::{
     },
 };
 
-/// What a GPU says of its own repair: the field, the kind of the event when it is no longer 0, the name of its figure, and the words.
-/// Source: NVML's `nvmlDeviceGpuRecoveryAction_t`, and "GPU Memory Error Management" for rows (Ampere and newer) and pages.
+/// NVML fields that signal a needed repair: field ID, event type emitted when the field becomes
+/// nonzero, metric name and message. Sources: NVML's `nvmlDeviceGpuRecoveryAction_t`, and "GPU
+/// Memory Error Management" for row remapping (Ampere and newer) and page retirement.
 const FIELDS: [(u32, HealthEventType, &str, &str); 4] = [
     (
         NVML_FI_DEV_GET_GPU_RECOVERY_ACTION,
         HealthEventType::DriverError,
         "recovery_action",
-        "the driver wants the GPU repaired",
+        "the driver requests a GPU recovery action",
     ),
     (
         NVML_FI_DEV_REMAPPED_FAILURE,
@@ -43,13 +44,14 @@ const FIELDS: [(u32, HealthEventType, &str, &str); 4] = [
     ),
 ];
 
-/// What GPUs said of their repair last, by UUID.
+/// The last values of each GPU's repair fields, by UUID.
 #[derive(Debug, Default)]
 pub(super) struct RepairStates(BTreeMap<String, [u64; 4]>);
 
 impl RepairStates {
-    /// What has changed of a GPU since it was read last; an agent that starts tells what it finds. A field that cannot be read
-    /// keeps its last value, so that a failed reading does not make an old fault look new.
+    /// Returns events for the repair fields that changed since the GPU was last read. The first
+    /// reading reports every nonzero field. An unreadable field keeps its last value, so that a
+    /// failed reading does not make an old fault appear new.
     pub(super) fn read(
         &mut self,
         device: &Device<'_>,
@@ -63,7 +65,7 @@ impl RepairStates {
         }
         let changes = self.changes(uuid, now);
         let event =
-            |(event_type, name, value, words): (HealthEventType, &str, u64, &str)| HealthEvent {
+            |(event_type, name, value, text): (HealthEventType, &str, u64, &str)| HealthEvent {
                 timestamp: Some(from_unix_ms(wall_ms)),
                 gpu_index: index,
                 gpu_uuid: uuid.to_owned(),
@@ -72,7 +74,7 @@ impl RepairStates {
                     _ => HealthWatchSystem::Driver.into(),
                 },
                 event_type: event_type.into(),
-                message: words.to_owned(),
+                message: text.to_owned(),
                 metrics: [(name.to_owned(), value.to_string())].into(),
                 event_id: String::new(),
             };
@@ -88,7 +90,7 @@ impl RepairStates {
         let fields = FIELDS.iter().zip(before.into_iter().zip(now));
         fields
             .filter(|(_, (before, now))| *now != 0 && now != before)
-            .map(|(&(_, event_type, name, words), (_, now))| (event_type, name, now, words))
+            .map(|(&(_, event_type, name, text), (_, now))| (event_type, name, now, text))
             .collect()
     }
 }
@@ -106,9 +108,8 @@ fn whole(value: SampleValue) -> u64 {
 mod tests {
     use super::*;
 
-    /// Without it a GPU that waits for its reset would be told of every ten seconds, or never.
     #[test]
-    fn what_a_gpu_wants_is_told_when_it_changes() {
+    fn repair_field_is_reported_when_it_changes_to_a_nonzero_value() {
         let mut states = RepairStates::default();
         let mut names = |uuid: &str, now| -> Vec<(&str, u64)> {
             let changes = states.changes(uuid, now);

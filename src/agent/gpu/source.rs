@@ -3,88 +3,89 @@ use thiserror::Error;
 
 use super::GpuEvents;
 
-/// What the agent asks of the GPUs of its node.
+/// The agent's interface to the node's GPUs.
 pub trait GpuSource: Send + Sync + 'static {
-    /// Name for messages: `nvml`, `fake`, `none`.
+    /// Returns the source's name for use in messages: `nvml`, `fake` or `none`.
     fn name(&self) -> &'static str;
 
-    /// Whether a call may block, for ever even when a driver hangs: then it is made on a thread of its own.
+    /// Returns whether calls may block, as they do indefinitely when a driver hangs. The agent
+    /// calls a blocking source from a dedicated thread.
     fn may_block(&self) -> bool;
 
-    /// The GPUs as they are registered, by index.
+    /// Returns the GPU inventory for registration, ordered by index.
     ///
     /// # Errors
-    ///
-    /// The driver does not answer properly.
+    /// Fails if the driver returns an error.
     fn describe(&self) -> Result<Vec<GpuInfo>, GpuError>;
 
-    /// Figures of all GPUs now, by index.
+    /// Returns the current metrics of all GPUs, ordered by index.
     ///
     /// # Errors
-    ///
-    /// The driver does not answer properly.
+    /// Fails if the driver returns an error.
     fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError>;
 
-    /// What there is to tell since the last call.
+    /// Takes the events and readings that were collected since the previous call.
     fn take_news(&self) -> GpuEvents;
 
-    /// Whether XID errors would show among the events.
+    /// Returns whether this source can observe XID errors.
     fn xid_watch(&self) -> XidWatch;
 
-    /// Returns why the driver is not running; none while it is. It never blocks.
+    /// Returns why the driver is not running, or `None` if it is running. This method never blocks.
     fn driver_fault(&self) -> Option<DriverFault> {
         None
     }
 
-    /// How many programs use the GPUs.
+    /// Returns the number of processes that use the GPUs.
     ///
     /// # Errors
-    ///
-    /// The number is unknown for at least one GPU.
+    /// Fails if the number is unknown for any GPU.
     fn processes(&self) -> Result<u32, GpuError> {
         Ok(0)
     }
 
-    /// Lets go of the GPUs, so that they can be reset: nothing is known of them until [`GpuSource::resume`].
+    /// Releases the GPUs so that they can be reset. They cannot be queried until
+    /// [`GpuSource::resume`] is called.
     fn release(&self) {}
 
-    /// Takes the GPUs up again.
+    /// Resumes monitoring the GPUs after a reset.
     fn resume(&self) {}
 }
 
-/// Whether XID errors are seen.
+/// Whether a GPU source can observe XID errors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum XidWatch {
-    /// There is no GPU that could have one.
+    /// The node has no GPUs to watch.
     NoGpus,
-    /// The driver tells them.
+    /// The driver delivers XID events.
     Watching,
-    /// They go unseen, and why.
+    /// XID events cannot be observed, for the given reason.
     Blind(String),
 }
 
 /// Why the GPU driver is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DriverFault {
-    /// What the failure shows about the machine.
+    /// The category of the driver failure.
     pub kind: DriverFaultKind,
-    /// The cause, for people.
+    /// A human-readable description of the cause.
     pub reason: String,
 }
 
-/// What a driver that is not running shows about its machine.
+/// The category of a driver failure, which indicates whether the machine has GPUs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DriverFaultKind {
-    /// The library is absent, as in a container without GPUs.
+    /// NVML is not installed, as in a container without GPUs.
     NotInstalled,
-    /// The library is present and does not start. That is also so on a machine without GPUs that boots a GPU image.
+    /// NVML is installed but fails to initialize. This also happens when a machine without GPUs
+    /// boots a GPU image.
     NotRunning,
-    /// The library and the loaded kernel module differ. The module loads only where there is a GPU.
+    /// The versions of NVML and the loaded kernel module differ. The module only loads on a machine
+    /// that has a GPU.
     VersionMismatch,
 }
 
-/// The GPU driver does not answer properly.
+/// An error from the GPU driver.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct GpuError(pub String);

@@ -4,42 +4,42 @@ use crate::{
     outbox::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
 };
 
-/// How many bursts are tracked at once.
+/// Maximum number of bursts that are tracked concurrently.
 const MAX_BURSTS: usize = 1_024;
-/// How many distinct severity details of one burst are reported.
+/// Maximum number of distinct severity details reported per burst.
 const MAX_DETAILS: usize = 16;
-/// The driver logs these XIDs once for each process that a single fault ends: 45 is the cleanup after an earlier error, and 95
-/// is an uncontained error. Source: NVIDIA's XID catalog.
+/// XIDs that the driver logs once for each process killed by a single fault: 45 is the cleanup
+/// after an earlier error, and 95 is an uncontained error. Source: NVIDIA's XID catalog.
 const XIDS_OF_ALL_PROCESSES: [u32; 2] = [45, 95];
 
-/// A line with an XID or an SXid.
+/// A kernel log line that reports an XID or an SXid.
 #[derive(Clone, Debug)]
 pub(super) struct ErrorLine<'a> {
-    /// The GPU or the NVSwitch.
+    /// PCI address of the GPU or NVSwitch.
     pub(super) address: PciAddress,
     pub(super) code: u32,
     pub(super) detail: &'a str,
     pub(super) stamp: Option<Stamp>,
     pub(super) read_ms: u64,
-    /// The ID that the line's event has if it is reported.
+    /// The event ID to use if this line is reported.
     pub(super) event_id: &'a str,
 }
 
-/// How a line relates to the lines before it.
+/// How an error line relates to earlier lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Novelty {
-    /// It starts a new fault.
+    /// The line starts a new fault.
     New,
-    /// It belongs to the event with this ID, and the policy must evaluate it too.
+    /// The line updates the event with this ID, and must be evaluated by the health policy too.
     Update(String),
-    /// It adds nothing to an earlier line.
+    /// The line repeats an earlier line and is not reported.
     Duplicate,
 }
 
 /// Groups the lines that the driver logs for one fault.
 #[derive(Debug, Default)]
 pub(super) struct Bursts {
-    /// The burst with the most recent line is last.
+    /// Tracked bursts, ordered from least to most recently active.
     open: Vec<Burst>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Bursts {
 struct Burst {
     address: PciAddress,
     code: u32,
-    /// `None` until a line names the process.
+    /// The faulting process ID, or `None` until a line names it.
     pid: Option<u32>,
     event_id: String,
     details: Vec<String>,
@@ -101,7 +101,8 @@ impl Burst {
         }
         let read_gap_ms = line.read_ms.abs_diff(self.last_read_ms);
         match (&self.last_stamp, &line.stamp) {
-            // The lines' own times decide, because a backlog is read at once and a burst may be read in parts.
+            // Prefer the lines' timestamps to their read times, because a backlog is read all
+            // together and a burst may be read in parts.
             (Some(last), Some(now)) => {
                 now.is_within(last, BURST_GAP_MS) && read_gap_ms < REPEAT_AFTER_MS
             }
@@ -110,7 +111,8 @@ impl Burst {
     }
 }
 
-/// Reads `pid=1234, ...`. The driver writes `pid='<unknown>'`, `pid=0` or nothing if it does not know the process.
+/// Parses the process ID from `pid=1234, ...`. For an unknown process, the driver writes
+/// `pid='<unknown>'`, `pid=0` or nothing.
 fn pid_of(detail: &str) -> Option<u32> {
     let pid = detail.strip_prefix("pid=")?.split(',').next()?;
     pid.trim_matches('\'').parse().ok().filter(|pid| *pid != 0)

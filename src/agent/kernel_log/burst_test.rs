@@ -1,4 +1,4 @@
-//! Tests of which lines count as one fault.
+//! Tests of how kernel log lines are grouped into faults.
 
 use super::{burst::Novelty, fault::Faults, line::Line};
 
@@ -12,8 +12,8 @@ fn at(micros: u64) -> String {
     format!("[{:5}.{:06}] ", micros / 1_000_000, micros % 1_000_000)
 }
 
-/// Reads each line at its time in milliseconds. The result has `N` for a new fault, the index of the first line for an update,
-/// and `-` for a duplicate.
+/// Processes each line at its read time in milliseconds. The result has one character per line: `N`
+/// for a new fault, the index of the fault's first line for an update, and `-` for a duplicate.
 fn read(lines: impl IntoIterator<Item = (u64, String)>) -> String {
     let mut faults = Faults::default();
     let novelty = |(index, (read_ms, text)): (usize, (u64, String))| match faults
@@ -28,12 +28,12 @@ fn read(lines: impl IntoIterator<Item = (u64, String)>) -> String {
     lines.into_iter().enumerate().map(novelty).collect()
 }
 
-fn read_at_once(lines: impl IntoIterator<Item = String>) -> String {
+fn read_together(lines: impl IntoIterator<Item = String>) -> String {
     read(lines.into_iter().map(|line| (0, line)))
 }
 
 #[test]
-fn line_times_decide_in_every_log_format() {
+fn lines_are_grouped_by_timestamp_in_every_log_format() {
     // The second line belongs to the first, and the third is a later crash.
     let formats = [
         ("4,1,{},-;", ["5999900", "6000100", "7000100"]),
@@ -47,7 +47,7 @@ fn line_times_decide_in_every_log_format() {
     ];
     for (format, times) in formats {
         let lines = times.map(|time| xid(&format.replace("{}", time), 3, 13, UNKNOWN));
-        assert_eq!(read_at_once(lines.clone()), "N-N", "{format}");
+        assert_eq!(read_together(lines.clone()), "N-N", "{format}");
         assert_eq!(
             read([0, 5_000, 5_001].into_iter().zip(lines)),
             "N-N",
@@ -57,7 +57,7 @@ fn line_times_decide_in_every_log_format() {
 }
 
 #[test]
-fn arrival_decides_for_lines_without_a_time() {
+fn lines_without_timestamp_are_grouped_by_read_time() {
     for head in ["", "kernel: ", "[  +0.000120] "] {
         let lines = [0, 200, 400, 2_000].map(|read_ms| (read_ms, xid(head, 3, 13, UNKNOWN)));
         assert_eq!(read(lines), "N--N", "{head}");
@@ -78,19 +78,19 @@ fn other_gpus_xids_and_processes_are_separate_faults() {
         (3, 45, "pid=8, name=b"),
     ];
     let lines = lines.map(|(bus, code, detail)| xid(&at(5_000_000), bus, code, detail));
-    assert_eq!(read_at_once(lines), "NNN--N-N-");
+    assert_eq!(read_together(lines), "NNN--N-N-");
 }
 
 #[test]
-fn storm_is_one_fault_for_each_gpu() {
+fn xid_storm_counts_as_one_fault_per_gpu() {
     let line = |number: u32| {
         xid(&at(u64::from(number) * 5_000), number % 8, 95, &format!("pid={number}, Uncontained"))
     };
-    assert_eq!(read_at_once((0..20_000).map(line)).replace('-', ""), "NNNNNNNN");
+    assert_eq!(read_together((0..20_000).map(line)).replace('-', ""), "NNNNNNNN");
 }
 
 #[test]
-fn storm_that_goes_on_is_evaluated_again_each_minute() {
+fn ongoing_xid_storm_is_reevaluated_every_minute() {
     let lines = (0..300).map(|step| (step * 500, xid(&at(step * 500_000), 3, 95, UNKNOWN)));
     assert_eq!(read(lines).replace('-', ""), "N00");
 }
@@ -106,15 +106,15 @@ fn later_line_with_another_severity_updates_the_fault() {
         (149, "NETIR Fatal XC0 i0 Link 02".to_owned()),
         (149, "NETIR Fatal XC0 i0 Link 03".to_owned()),
     ];
-    assert_eq!(read_at_once(lines.map(|(code, text)| xid(&at(1), 3, code, &text))), "N-0N3-");
+    assert_eq!(read_together(lines.map(|(code, text)| xid(&at(1), 3, code, &text))), "N-0N3-");
     let sxid = |word| format!("nvidia-nvswitch1: SXid (PCI:0000:06:00.0): 20034, {word}, Link 4");
-    assert_eq!(read_at_once(["Non-fatal", "Non-fatal", "Fatal", "Fatal"].map(sxid)), "N-0-");
+    assert_eq!(read_together(["Non-fatal", "Non-fatal", "Fatal", "Fatal"].map(sxid)), "N-0-");
 }
 
 #[test]
-fn loss_of_a_gpu_is_one_fault_in_either_order() {
+fn fell_off_bus_message_and_xid_79_are_one_fault_in_either_order() {
     let lost = format!("{}NVRM: GPU 0000:03:00.0: GPU has fallen off the bus.", at(1));
     let numbered = xid(&at(2), 3, 79, "pid=7, GPU has fallen off the bus.");
-    assert_eq!(read_at_once([lost.clone(), numbered.clone()]), "N-");
-    assert_eq!(read_at_once([numbered, lost]), "N-");
+    assert_eq!(read_together([lost.clone(), numbered.clone()]), "N-");
+    assert_eq!(read_together([numbered, lost]), "N-");
 }

@@ -8,23 +8,24 @@ use super::{
 };
 use crate::gpu::PciAddress;
 
-/// A GPU that is gone is told of in several ways, and by each program that asks for it.
+/// Window in which repeated messages about a lost GPU count as one fault. The driver logs the loss
+/// in several forms, and again for each process that opens the GPU.
 const SAME_LOSS: Duration = Duration::from_secs(3_600);
-/// How many losses are remembered.
-const MOST: usize = 64;
-/// The XID of a GPU that is gone.
+/// Maximum number of GPU losses that are tracked for deduplication.
+const MAX_LOSSES: usize = 64;
+/// The XID for a GPU that has fallen off the bus.
 const FALLEN: u32 = 79;
 
-/// What the driver's lines tell of.
+/// A fault that the driver reported in the kernel log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     Xid(Xid),
-    /// A GPU that the driver cannot start.
+    /// The driver failed to initialize a GPU.
     NotStarted {
         address: PciAddress,
         detail: String,
     },
-    /// An error of an NVSwitch, which links the GPUs.
+    /// An error (SXid) of an NVSwitch, which connects the GPUs.
     Switch {
         address: PciAddress,
         code: u32,
@@ -33,25 +34,26 @@ pub(super) enum Fault {
     },
 }
 
-/// Tells faults from lines, each once.
+/// Extracts faults from kernel log lines and deduplicates them.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     bursts: Bursts,
-    losses: Vec<Loss>,
-    /// The GPU of a message that goes on in the next lines.
+    losses: Vec<GpuLoss>,
+    /// The GPU named by a multi-line message that is still being read.
     begun: Option<PciAddress>,
 }
 
-/// A GPU that fell off the bus or did not start.
+/// A record of a GPU that fell off the bus or failed to initialize.
 #[derive(Clone, Copy, Debug)]
-struct Loss {
+struct GpuLoss {
     address: PciAddress,
     fell_off: bool,
     read_ms: u64,
 }
 
 impl Faults {
-    /// Returns the fault that a line describes, and whether it is new. `event_id` is the ID of the line's event.
+    /// Returns the fault that a line describes, and whether it is new. `event_id` is the ID of the
+    /// line's event.
     pub(super) fn read(
         &mut self,
         line: &Line,
@@ -88,7 +90,7 @@ impl Faults {
         Some((fault, novelty))
     }
 
-    /// Reads the messages without an XID in which the driver says that it lost a GPU or cannot start it.
+    /// Parses driver messages that report a lost or uninitializable GPU without an XID.
     fn loss_of(&mut self, text: &str) -> Option<Fault> {
         let (address, detail) = self.gpu_of(text.split_once(DRIVER)?.1)?;
         if detail.contains("fallen off the bus") {
@@ -99,8 +101,9 @@ impl Faults {
         failed.then(|| Fault::NotStarted { address, detail: detail.to_owned() })
     }
 
-    /// The GPU that a message without an XID is about, and what it says of it. A message may be spread over lines:
-    /// `The NVIDIA GPU 0000:08:00.0`, `(PCI ID: 10de:26b5) installed in this system has`, `fallen off the bus and ...`.
+    /// Returns the GPU address and text of a driver message that has no XID. A message may span
+    /// several lines: `The NVIDIA GPU 0000:08:00.0`,
+    /// `(PCI ID: 10de:26b5) installed in this system has`, `fallen off the bus and ...`.
     fn gpu_of<'a>(&mut self, text: &'a str) -> Option<(PciAddress, &'a str)> {
         let begun = self.begun.take();
         if let Some(rest) = text.strip_prefix("GPU ") {
@@ -118,27 +121,28 @@ impl Faults {
         Some((begun?, text))
     }
 
-    /// Records a loss, and returns whether it was already known.
+    /// Records a GPU loss and returns whether it was already known.
     fn record_loss(&mut self, address: PciAddress, fell_off: bool, read_ms: u64) -> bool {
         let known = self.losses.iter().any(|loss| {
             let age = Duration::from_millis(read_ms.saturating_sub(loss.read_ms));
             (loss.address, loss.fell_off) == (address, fell_off) && age <= SAME_LOSS
         });
         if !known {
-            if self.losses.len() == MOST {
+            if self.losses.len() == MAX_LOSSES {
                 self.losses.remove(0);
             }
-            self.losses.push(Loss { address, fell_off, read_ms });
+            self.losses.push(GpuLoss { address, fell_off, read_ms });
         }
         known
     }
 }
 
-/// Begins what the driver of the GPUs writes.
+/// Prefix of the NVIDIA driver's kernel log messages.
 const DRIVER: &str = "NVRM: ";
 
-/// `nvidia-nvswitch1: SXid (PCI:0000:06:00.0): 20034, Fatal, Link 48 ...`. Further lines of an error have no such word after the
-/// number. Source: NVIDIA's Fabric Manager guide, "NVSwitch SXid errors".
+/// Parses `nvidia-nvswitch1: SXid (PCI:0000:06:00.0): 20034, Fatal, Link 48
+/// ...`. Continuation lines lack `Fatal` or `Non-fatal` after the code and are ignored. Source:
+/// NVIDIA's Fabric Manager guide, "NVSwitch SXid errors".
 fn switch_error(text: &str) -> Option<Fault> {
     let (_, rest) = text.split_once("nvidia-nvswitch")?.1.split_once(": SXid (")?;
     let (address, rest) = rest.split_once("): ")?;
@@ -156,21 +160,21 @@ fn switch_error(text: &str) -> Option<Fault> {
 mod tests {
     use super::*;
 
-    /// What each line tells: `address code`, `lost address`, `switch code`, or nothing.
-    fn told(lines: &[&str]) -> Vec<String> {
+    /// Returns a summary of each line's fault, or an empty string for duplicates and lines without
+    /// a fault.
+    fn summarize(lines: &[&str]) -> Vec<String> {
         let mut faults = Faults::default();
-        let say = |line: &&str| match faults.read(&Line::read(line), "id", 1_000) {
+        let summary = |line: &&str| match faults.read(&Line::read(line), "id", 1_000) {
             None | Some((_, Novelty::Duplicate)) => String::new(),
             Some((Fault::Xid(xid), _)) => format!("XID {}", xid.code),
             Some((Fault::NotStarted { .. }, _)) => "not started".to_owned(),
             Some((Fault::Switch { code, fatal, .. }, _)) => format!("SXid {code} {fatal}"),
         };
-        lines.iter().map(say).collect()
+        lines.iter().map(summary).collect()
     }
 
-    /// Without it a GPU could be gone with nobody told, since not every loss has an XID; or be lost many times.
     #[test]
-    fn losses_without_an_xid_are_told_once() {
+    fn gpu_loss_without_xid_is_reported_once() {
         let lines = [
             "[ 12.5] NVRM: The NVIDIA GPU 0000:18:00.0",
             "        NVRM: (PCI ID: 10de:2330) installed in this system has",
@@ -188,18 +192,17 @@ mod tests {
         ];
         let expected =
             ["", "", "XID 79", "", "XID 79", "XID 79", "", "not started", "", "", "", "", ""];
-        assert_eq!(told(&lines), expected);
+        assert_eq!(summarize(&lines), expected);
     }
 
-    /// Without it a machine whose GPUs cannot reach one another would stay in service.
     #[test]
-    fn errors_of_switches_are_told() {
+    fn nvswitch_errors_are_reported_with_their_severity() {
         let lines = [
             "nvidia-nvswitch3: SXid (PCI:0000:0a:00.0): 12033, Fatal, Link 07 something",
             "nvidia-nvswitch3: SXid (PCI:0000:0a:00.0): 12033, Severity 1 Engine instance 07",
             "nvidia-nvswitch0: SXid (PCI:0000:0a:00.0): 19084, Non-fatal, Link 31 something",
             "nvidia-nvswitch0: SXid (PCI:0000:0a:00.0): many",
         ];
-        assert_eq!(told(&lines), ["SXid 12033 true", "", "SXid 19084 false", ""]);
+        assert_eq!(summarize(&lines), ["SXid 12033 true", "", "SXid 19084 false", ""]);
     }
 }

@@ -27,30 +27,31 @@ use crate::{
     outbox::{NotAdded, Outbox, Position},
 };
 
-/// Between two looks at a log in which nothing is new.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Before a log that could not be read is opened again.
+/// Polling interval when the kernel log has no new lines.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Delay before reopening the kernel log after an error.
 const REOPEN_AFTER: Duration = Duration::from_secs(10);
 
-/// Whether XIDs are seen in the kernel log.
+/// The status of kernel log monitoring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LogWatch {
-    /// Nobody asked for it.
+    /// Monitoring is disabled.
     Off,
-    /// It is read; so many lines were overwritten before they could be.
+    /// The log is being read. `lost` counts the lines that were overwritten before they could be
+    /// read.
     Watching { lost: u64 },
-    /// It cannot be read, and why.
+    /// The log cannot be read, for the given reason.
     Blind(String),
 }
 
-/// Follows the kernel log until it is dropped.
+/// Handle to the thread that follows the kernel log. Dropping the handle stops the thread.
 pub(crate) struct KernelLog {
     watch: Arc<Mutex<LogWatch>>,
-    /// Its end ends the thread.
+    /// Dropping this sender stops the thread.
     _stop: Option<SyncSender<()>>,
 }
 
-/// What the thread works with.
+/// State of the thread that follows the kernel log.
 struct Follower {
     path: PathBuf,
     proc_dir: PathBuf,
@@ -59,12 +60,12 @@ struct Follower {
     outbox: Arc<Outbox>,
     watch: Arc<Mutex<LogWatch>>,
     position: Option<Position>,
-    /// When the log was last found to hold nothing new, milliseconds since the Unix epoch.
+    /// When the reader last reached the end of the log, in milliseconds since the Unix epoch.
     caught_up_ms: Option<u64>,
     faults: Faults,
 }
 
-/// Which log, and whom to tell.
+/// The kernel log to follow, and the outbox that receives its events.
 pub(crate) struct LogOptions {
     pub(crate) path: PathBuf,
     pub(crate) proc_dir: PathBuf,
@@ -73,12 +74,12 @@ pub(crate) struct LogOptions {
 }
 
 impl KernelLog {
-    /// No log is followed.
+    /// Returns a handle for disabled kernel log monitoring.
     pub(crate) fn off() -> Self {
         Self { watch: Arc::new(Mutex::new(LogWatch::Off)), _stop: None }
     }
 
-    /// Starts the thread.
+    /// Starts the thread that follows the kernel log.
     pub(crate) fn follow(
         LogOptions { path, proc_dir, gpus, outbox }: LogOptions,
         clock: &Clock,
@@ -110,12 +111,14 @@ impl KernelLog {
 impl Follower {
     fn run(mut self, stopped: &Receiver<()>) {
         if self.follow(stopped).is_err() {
-            // Where it was left nothing is forgotten: the next agent goes on from there.
-            self.tell(LogWatch::Blind("the thread that keeps health events has ended".to_owned()));
+            // No lines are lost, because the next agent process resumes from the saved position.
+            self.set_status(LogWatch::Blind(
+                "the thread that writes health events has exited".to_owned(),
+            ));
         }
     }
 
-    /// Until the log is dropped, or what is seen in it can no longer be kept.
+    /// Follows the log until the handle is dropped or the outbox stops accepting events.
     fn follow(&mut self, stopped: &Receiver<()>) -> Result<(), NotAdded> {
         let waits = |duration| stopped.recv_timeout(duration) == Err(RecvTimeoutError::Timeout);
         let mut lost = 0;
@@ -123,17 +126,17 @@ impl Follower {
             match Reader::open(&self.path, &self.proc_dir, self.position.as_ref()) {
                 Ok(mut reader) => {
                     self.opened(&reader)?;
-                    self.tell(LogWatch::Watching { lost });
+                    self.set_status(LogWatch::Watching { lost });
                     let failed = loop {
                         let now_ms = self.clock.wall_ms();
-                        match reader.look() {
-                            Ok(look) => {
-                                lost += look.lost;
-                                let more = look.more;
-                                self.take(look, lost)?;
+                        match reader.poll() {
+                            Ok(poll) => {
+                                lost += poll.lost;
+                                let more = poll.more;
+                                self.take(poll, lost)?;
                                 if !more {
                                     self.caught_up_ms = Some(now_ms);
-                                    if !waits(LOOK_EVERY) {
+                                    if !waits(POLL_INTERVAL) {
                                         return Ok(());
                                     }
                                 }
@@ -142,9 +145,9 @@ impl Follower {
                         }
                     };
                     self.position = Some(reader.position().clone());
-                    self.tell(LogWatch::Blind(failed.to_string()));
+                    self.set_status(LogWatch::Blind(failed.to_string()));
                 }
-                Err(error) => self.tell(LogWatch::Blind(error.to_string())),
+                Err(error) => self.set_status(LogWatch::Blind(error.to_string())),
             }
             if !waits(REOPEN_AFTER) {
                 return Ok(());
@@ -156,21 +159,23 @@ impl Follower {
         if self.position.is_some() {
             return Ok(());
         }
-        // Remembered before anything is seen: what comes while the agent is away is news to the next one.
+        // Save the initial position immediately, so that lines logged while the agent is down are
+        // read after a restart.
         self.outbox.add_from_log(Vec::new(), reader.position().clone())
     }
 
-    fn take(&mut self, look: NewRecords, lost: u64) -> Result<(), NotAdded> {
-        if look.lost > 0 {
-            tracing::warn!(lines = look.lost, "the kernel log was overwritten before it was read");
-            self.tell(LogWatch::Watching { lost });
+    fn take(&mut self, poll: NewRecords, lost: u64) -> Result<(), NotAdded> {
+        if poll.lost > 0 {
+            tracing::warn!(lines = poll.lost, "the kernel log was overwritten before it was read");
+            self.set_status(LogWatch::Watching { lost });
         }
         let mut events = Vec::new();
         let mut last = None;
-        for (position, line) in look.lines {
+        for (position, line) in poll.lines {
             let (id, now_ms) = (id_of(&position), self.clock.wall_ms());
             let Some((fault, novelty)) = self.faults.read(&line, &id, now_ms) else { continue };
-            // The position also moves past duplicates, or the next agent would read them as a new fault.
+            // Advance the position past duplicates too, or a restarted agent would report them as a
+            // new fault.
             last = Some(position);
             if novelty != Novelty::Duplicate {
                 let mut event = self.event(fault, id, &line);
@@ -187,7 +192,7 @@ impl Follower {
 
     fn event(&self, fault: Fault, event_id: String, line: &Line) -> HealthEvent {
         let at = |address| self.gpus.at(address).unwrap_or((-1, String::new()));
-        let told = match fault {
+        let base = match fault {
             Fault::Xid(xid) => {
                 let (gpu_index, gpu_uuid) = at(xid.address);
                 HealthEvent {
@@ -223,17 +228,18 @@ impl Follower {
                 ..HealthEvent::default()
             },
         };
-        tracing::warn!(gpu = told.gpu_index, told.message, "the kernel log tells of a fault");
-        let system = match told.system() {
+        tracing::warn!(gpu = base.gpu_index, base.message, "fault found in the kernel log");
+        let system = match base.system() {
             HealthWatchSystem::Unknown => HealthWatchSystem::Driver,
             known => known,
         };
         let timestamp = Some(from_unix_ms(self.wall_ms(line)));
-        HealthEvent { timestamp, system: system.into(), event_id, ..told }
+        HealthEvent { timestamp, system: system.into(), event_id, ..base }
     }
 
-    /// When the line was written. Its own time counts from boot, by a clock that nobody sets right and that is seconds
-    /// off after weeks; a line that was not there at the last look was written since.
+    /// Returns the wall-clock time at which a line was written. Kernel timestamps count from boot
+    /// and drift by seconds over weeks, so the result is clamped to the period since the reader
+    /// last reached the end of the log.
     fn wall_ms(&self, line: &Line) -> u64 {
         let now_ms = self.clock.wall_ms();
         let earliest_ms = self.caught_up_ms.unwrap_or(0).min(now_ms);
@@ -249,16 +255,16 @@ impl Follower {
         own_ms.clamp(earliest_ms, now_ms)
     }
 
-    fn tell(&self, watch: LogWatch) {
-        let mut told = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
-        if let (LogWatch::Blind(reason), true) = (&watch, *told != watch) {
-            tracing::warn!(path = %self.path.display(), reason, "the kernel log is not read");
+    fn set_status(&self, watch: LogWatch) {
+        let mut status = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
+        if let (LogWatch::Blind(reason), true) = (&watch, *status != watch) {
+            tracing::warn!(path = %self.path.display(), reason, "cannot read the kernel log");
         }
-        *told = watch;
+        *status = watch;
     }
 }
 
-/// The same line has the same id, however often it is read.
+/// Derives an event ID from a log position, so that rereading a line yields the same ID.
 fn id_of(position: &Position) -> String {
     let digest = blake3::hash(format!("{}\n{}", position.log, position.next).as_bytes());
     format!("kmsg-{}-{}", &digest.to_hex()[..16], position.next)
@@ -316,7 +322,7 @@ mod tests {
             }
             Clock::system().sleep(Duration::from_millis(5)).await;
         }
-        panic!("not within 10 s: {what}");
+        panic!("timed out after 10 s waiting for {what}");
     }
 
     fn seconds_now() -> i64 {
@@ -332,44 +338,48 @@ mod tests {
         format!("3,77,12,-;NVRM: Xid (PCI:0000:{gpu}:00): 79, pid=1, GPU has fallen off the bus.\n")
     }
 
-    /// Without it an XID would be lost because the agent was away, counted against no GPU, or told twice.
     #[tokio::test]
-    async fn xids_are_told_once_over_restarts() {
+    async fn kernel_log_xids_are_reported_exactly_once_across_restarts() {
         let node = Node { directory: tempfile::tempdir().unwrap() };
         node.write(&fallen("65"));
         let (outbox, log) = node.start("state").await;
         until("the watch", || log.watch() == LogWatch::Watching { lost: 0 }).await;
-        // What a program writes is not the driver's word.
+        // A line written from user space must be ignored, even if it imitates the driver.
         node.write("11,78,12,-;NVRM: Xid (PCI:0000:65:00): 79, pretended\n");
-        // The second line of the burst must not become an event, in this agent or in the next.
+        // The second line of the burst must not become an event, before or after a restart.
         node.write(&fallen("65").repeat(2));
         until("the XID", || outbox.counts().0 == 1).await;
         let event = outbox.batch(10).unwrap().events.remove(0);
         let seconds = |event: &HealthEvent| event.timestamp.as_ref().unwrap().seconds;
         let ago_s = |event: &HealthEvent| seconds_now() - seconds(event);
-        assert!(ago_s(&event) < 30, "written since the last look, whatever clock it bears");
+        assert!(
+            ago_s(&event) < 30,
+            "the timestamp should be clamped to the time since the last poll"
+        );
         assert_eq!((event.gpu_index, &*event.gpu_uuid), (3, "GPU-3"));
         assert_eq!(event.metrics["xid_code"], "79");
         assert!(event.message.contains("fallen off"), "{}", event.message);
         drop((outbox, log));
         node.write(&fallen("99"));
         let (outbox, log) = node.start("state").await;
-        until("the XID of the time between", || outbox.counts().0 == 2).await;
+        until("the XID logged while the agent was down", || outbox.counts().0 == 2).await;
         let batch = outbox.batch(10).unwrap();
         assert_eq!(batch.events[0].event_id, event.event_id);
         outbox.acknowledged(&batch);
         let rest = outbox.batch(10).map_or(batch.events[1..].to_vec(), |batch| batch.events);
-        assert_eq!(rest[0].gpu_index, -1, "a GPU that nobody has described");
-        assert!(ago_s(&rest[0]) + 60 > uptime_s(), "its own time, just after the boot");
+        assert_eq!(rest[0].gpu_index, -1, "an unknown GPU should have index -1");
+        assert!(
+            ago_s(&rest[0]) + 60 > uptime_s(),
+            "the line's kernel timestamp, just after boot, should be used"
+        );
         drop((outbox, log));
         let (fresh, _log) = node.start("another state").await;
-        Clock::system().sleep(LOOK_EVERY * 2).await;
-        assert_eq!(fresh.counts().0, 0, "without a memory nothing old is news");
+        Clock::system().sleep(POLL_INTERVAL * 2).await;
+        assert_eq!(fresh.counts().0, 0, "without a saved position, old lines should be skipped");
     }
 
-    /// Without it a node whose log cannot be read would look like one without errors.
     #[tokio::test]
-    async fn a_log_that_is_not_there_is_said() {
+    async fn missing_kernel_log_is_reported_as_unwatched() {
         let node = Node { directory: tempfile::tempdir().unwrap() };
         let (_outbox, log) = node.start("state").await;
         until("the failure", || match log.watch() {

@@ -1,25 +1,25 @@
-/// One record of the log.
+/// One record of the kernel log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Line {
-    /// The kernel's number of it; none in a plain line.
+    /// The kernel's sequence number, or `None` for a plain text line.
     pub(super) sequence: Option<u64>,
-    /// Microseconds since boot; none in a plain line.
+    /// Microseconds since boot, or `None` for a plain text line.
     pub(super) at_us: Option<u64>,
-    /// Whether the kernel wrote it, and not a program through `/dev/kmsg`.
+    /// Whether the kernel wrote the line, as opposed to a user-space process.
     pub(super) from_kernel: bool,
     pub(super) text: String,
 }
 
 impl Line {
-    /// Reads `priority,sequence,microseconds,flags;text`, as the kernel documents `/dev/kmsg`
-    /// (Documentation/ABI/testing/dev-kmsg); what has no such head is a plain line, as `dmesg` prints it. Further lines of a
-    /// record are properties of the device, and nobody here wants them.
+    /// Parses a `/dev/kmsg` record, `priority,sequence,microseconds,flags;text`
+    /// (`Documentation/ABI/testing/dev-kmsg`). A record without this header is treated as a plain
+    /// `dmesg` line. Continuation lines hold device properties and are ignored.
     pub(super) fn read(record: &str) -> Self {
         let first = record.lines().next().unwrap_or_default();
         Self::with_head(first).unwrap_or_else(|| Self {
             sequence: None,
             at_us: None,
-            from_kernel: !is_of_program(first),
+            from_kernel: !is_from_user_space(first),
             text: first.to_owned(),
         })
     }
@@ -30,16 +30,18 @@ impl Line {
         let priority: u64 = fields.next()?.parse().ok()?;
         let sequence = fields.next()?.parse().ok()?;
         let at_us = fields.next()?.parse().ok()?;
-        // Above the three bits of the level stands the facility: 0 is the kernel.
+        // The bits above the 3-bit log level are the facility, and facility 0 is the kernel.
         let from_kernel = priority >> 3 == 0;
         let text = text.to_owned();
         Some(Self { sequence: Some(sequence), at_us: Some(at_us), from_kernel, text })
     }
 }
 
-/// Whether a line of a syslog file bears a program's name: `Jul  9 10:02:11 host name[12]: text`, the same with a time as in RFC
-/// 3339, or `<4>1 time host name ...` as in RFC 5424. A monitor may quote the driver.
-fn is_of_program(line: &str) -> bool {
+/// Returns whether a syslog line is tagged with a user-space program's name. Such lines are
+/// ignored, because a monitoring tool may quote the driver. Supported formats are
+/// `Jul  9 10:02:11 host name[12]: text`, the same with an RFC 3339 time, and RFC 5424's
+/// `<4>1 time host name ...`.
+fn is_from_user_space(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().take(5).collect();
     let word = |index: usize| words.get(index).copied().unwrap_or_default();
     let is_time = |text: &str| {
@@ -50,7 +52,7 @@ fn is_of_program(line: &str) -> bool {
     } else if is_time(word(0)) {
         word(2).strip_suffix(':')
     } else if is_time(word(2)) {
-        // Some write no host.
+        // Some syslog daemons omit the host name.
         word(3).strip_suffix(':').or_else(|| word(4).strip_suffix(':'))
     } else {
         None
@@ -64,9 +66,9 @@ fn is_of_program(line: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Without it a monitor that quotes the driver would have healthy machines replaced.
+    /// A monitoring tool that quotes the driver must not cause healthy machines to be replaced.
     #[test]
-    fn lines_of_programs_are_known_by_their_name() {
+    fn syslog_tag_distinguishes_kernel_lines_from_user_space_lines() {
         let xid = "NVRM: Xid (PCI:0000:18:00): 79, GPU has fallen off the bus.";
         for (head, from_kernel) in [
             ("", true),
@@ -86,9 +88,8 @@ mod tests {
         }
     }
 
-    /// Without it numbers and times of lines would be made up, or a program could pretend to be the driver.
     #[test]
-    fn heads_are_read() {
+    fn kmsg_header_yields_sequence_timestamp_and_origin() {
         let table = [
             ("4,1339,5140900,-;NVRM: x; y\n SUBSYSTEM=pci\n", Some(1339), true, "NVRM: x; y"),
             ("30,7,12,-,caller=T1;systemd[1]: hello", Some(7), false, "systemd[1]: hello"),

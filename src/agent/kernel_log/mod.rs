@@ -1,13 +1,14 @@
-//! The kernel's log, where the NVIDIA driver writes each XID whether or not somebody waits for its events.
+//! Reads XIDs from the kernel log. The NVIDIA driver logs every XID there, even when no process
+//! subscribes to its events.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | [`KernelLog`] (`follow`) | the thread that follows the log and hands XIDs to the outbox |
-//! | `reader` | the device `/dev/kmsg`, or a file of such lines, from a remembered position |
-//! | `line` | one record of it |
-//! | `fault` | which lines tell of a fault, each once |
-//! | `burst`, `stamp` | which lines belong to one fault, by the times that they carry |
-//! | `xid` | what the driver writes of an XID |
+//! | [`KernelLog`] (`follow`) | The thread that follows the log and adds XIDs to the outbox |
+//! | `reader` | Reads `/dev/kmsg` or a log file from a saved position |
+//! | `line` | Parses one log record |
+//! | `fault` | Recognizes and deduplicates fault messages |
+//! | `burst`, `stamp` | Groups the lines of one fault by their timestamps |
+//! | `xid` | Parses the driver's XID messages |
 
 mod burst;
 #[cfg(test)]

@@ -9,26 +9,27 @@ use super::line::Line;
 use crate::outbox::Position;
 use crate::system::boot_id;
 
-/// Opens a device so that reading it does not wait: the value of `O_NONBLOCK`.
+/// The `O_NONBLOCK` flag, which makes reads from the device nonblocking.
 const NONBLOCKING: i32 = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
-/// Longest record that the kernel hands out (`CONSOLE_EXT_LOG_MAX`).
+/// Maximum size of a kernel log record (`CONSOLE_EXT_LOG_MAX`).
 const MAX_RECORD: usize = 8 << 10;
-/// What one look at a file reads at most, and the longest line in it.
+/// Maximum number of bytes read from a log file per poll, which is also the maximum line length.
 const MAX_READ: usize = 64 << 10;
-/// Looks in a row at a file that has no name any more, before that is said: ten seconds.
+/// Number of consecutive polls (10 seconds) for which the log file may be missing before an error
+/// is returned.
 const MAX_MISSING: u32 = 50;
 
-/// What one look at the log brought.
+/// The result of one poll of the kernel log.
 #[derive(Debug, Default)]
 pub(super) struct NewRecords {
     pub(super) lines: Vec<(Position, Line)>,
-    /// Lines that the kernel let go of before they were read.
+    /// Number of lines that the kernel overwrote before they were read.
     pub(super) lost: u64,
-    /// Whether there may be more at once.
+    /// Whether more lines may be available immediately.
     pub(super) more: bool,
 }
 
-/// Reads a log from a position on.
+/// Reads a kernel log incrementally from a saved position.
 #[derive(Debug)]
 pub(super) struct Reader {
     file: File,
@@ -38,24 +39,25 @@ pub(super) struct Reader {
 
 #[derive(Debug)]
 enum Kind {
-    /// Each read is one record, by number.
+    /// The `/dev/kmsg` device. Each read returns one record, and positions are sequence numbers.
     Device,
-    /// Lines that somebody appends, by offset.
+    /// A text file that a logger appends to. Positions are byte offsets.
     Plain(Plain),
 }
 
 #[derive(Debug)]
 struct Plain {
     path: PathBuf,
-    /// The part of the last line that is there.
+    /// The incomplete last line read so far.
     begun: Vec<u8>,
-    /// Looks in a row that found no file of that name.
+    /// Number of consecutive polls in which the file was missing.
     missing: u32,
 }
 
 impl Reader {
-    /// Goes on at `known`, if it is a position of this log and this boot. Of another boot all is news; without
-    /// one, nothing that is there is. A file that was moved aside meanwhile is read to its end first.
+    /// Opens the log and resumes at `known` if that position belongs to this log and boot. With a
+    /// position from another boot, reading starts at the beginning. Without a position, it starts
+    /// at the end. If the file was rotated in the meantime, the old file is read to its end first.
     pub(super) fn open(path: &Path, proc_dir: &Path, known: Option<&Position>) -> io::Result<Self> {
         let metadata = fs::metadata(path)?;
         let device = metadata.file_type().is_char_device();
@@ -69,7 +71,7 @@ impl Reader {
         };
         let mut file = options.open(path)?;
         if let Some(known) = known.filter(|known| !device && known.log != log)
-            && let Some(moved) = moved_aside(path, known)
+            && let Some(moved) = find_rotated(path, known)
         {
             (file, log) = (moved, known.log.clone());
         }
@@ -87,22 +89,22 @@ impl Reader {
         Ok(reader)
     }
 
-    /// The first record that has not been read.
+    /// Returns the position of the first unread record.
     pub(super) fn position(&self) -> &Position {
         &self.position
     }
 
-    /// What has come since the last look; nothing: nothing has.
-    pub(super) fn look(&mut self) -> io::Result<NewRecords> {
+    /// Returns the records that were added since the previous poll.
+    pub(super) fn poll(&mut self) -> io::Result<NewRecords> {
         match self.kind {
-            Kind::Device => self.look_at_device(),
-            Kind::Plain(_) => self.look_at_file(),
+            Kind::Device => self.poll_device(),
+            Kind::Plain(_) => self.poll_file(),
         }
     }
 
     fn skip_to_end(&mut self) -> io::Result<()> {
         match self.kind {
-            Kind::Device => while self.look()?.more {},
+            Kind::Device => while self.poll()?.more {},
             Kind::Plain(_) => {
                 self.position.next = self.file.seek(SeekFrom::End(0))?;
             }
@@ -110,16 +112,17 @@ impl Reader {
         Ok(())
     }
 
-    fn look_at_device(&mut self) -> io::Result<NewRecords> {
-        let mut look = NewRecords::default();
+    fn poll_device(&mut self) -> io::Result<NewRecords> {
+        let mut poll = NewRecords::default();
         let mut buffer = [0; MAX_RECORD];
-        while look.lines.len() < 256 {
+        while poll.lines.len() < 256 {
             let count = match self.file.read(&mut buffer) {
-                Ok(0) => return Ok(look),
+                Ok(0) => return Ok(poll),
                 Ok(count) => count,
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(look),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(poll),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                // The record to be read was overwritten; the next read goes on with the oldest there is.
+                // `EPIPE` means that the next record was overwritten. The following read returns
+                // the oldest available record.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => continue,
                 Err(error) => return Err(error),
             };
@@ -129,47 +132,48 @@ impl Reader {
                 continue;
             }
             if self.position.next > 0 {
-                look.lost += sequence - self.position.next;
+                poll.lost += sequence - self.position.next;
             }
             self.position.next = sequence + 1;
-            look.lines.push((self.position.clone(), line));
+            poll.lines.push((self.position.clone(), line));
         }
-        look.more = true;
-        Ok(look)
+        poll.more = true;
+        Ok(poll)
     }
 
-    fn look_at_file(&mut self) -> io::Result<NewRecords> {
+    fn poll_file(&mut self) -> io::Result<NewRecords> {
         let Kind::Plain(plain) = &mut self.kind else {
             return Ok(NewRecords::default());
         };
-        // Asked for first: what its writer wrote before it turned to another file is in this one by now.
+        // Check for rotation before reading, so that the read includes everything logged before the
+        // switch to the new file.
         let successor = plain.successor(&self.position)?;
-        let mut look = NewRecords::default();
+        let mut poll = NewRecords::default();
         let mut bytes = vec![0; MAX_READ];
         let count = self.file.read(&mut bytes)?;
         plain.begun.extend_from_slice(&bytes[..count]);
         while let Some(end) = plain.begun.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = plain.begun.drain(..=end).collect();
             self.position.next += line.len() as u64;
-            look.push(&self.position, &line);
+            poll.push(&self.position, &line);
         }
         if plain.begun.len() > MAX_READ {
             self.position.next += plain.begun.len() as u64;
             plain.begun.clear();
         }
-        look.more = count > 0;
+        poll.more = count > 0;
         if let Some(file) = successor.filter(|_| count == 0) {
-            // Nobody will finish its last line.
+            // The file was rotated, so its last line will never be completed.
             let line = std::mem::take(&mut plain.begun);
             if !line.is_empty() {
                 self.position.next += line.len() as u64;
-                look.push(&self.position, &line);
+                poll.push(&self.position, &line);
             }
             self.position = Position { log: log_of(&file.metadata()?), next: 0 };
             self.file = file;
-            look.more = true;
+            poll.more = true;
         }
-        Ok(look)
+        Ok(poll)
     }
 
     fn seek_plain(&mut self) -> io::Result<()> {
@@ -189,12 +193,13 @@ impl NewRecords {
 }
 
 impl Plain {
-    /// What is to be read after the file of `position`: one that took its place, once there is something in it (until
-    /// then its writer may not know), or itself, where it was emptied.
+    /// Returns the file to read after the one that `position` refers to. After a rotation, this is
+    /// the new file once it is nonempty, because until then the logger may still write to the old
+    /// one. After a truncation, it is the same file.
     fn successor(&mut self, position: &Position) -> io::Result<Option<File>> {
         let metadata = match fs::metadata(&self.path) {
             Ok(metadata) => metadata,
-            // Between being moved aside and made anew.
+            // The file is briefly missing during log rotation.
             Err(error) if error.kind() == io::ErrorKind::NotFound && self.missing < MAX_MISSING => {
                 self.missing += 1;
                 return Ok(None);
@@ -210,13 +215,13 @@ impl Plain {
     }
 }
 
-/// What tells a file from one that takes its place.
+/// Returns a log file's identity (device and inode), which changes on rotation.
 fn log_of(metadata: &Metadata) -> String {
     format!("file {}:{}", metadata.dev(), metadata.ino())
 }
 
-/// The file that `known` is a position of, under another name in the same directory.
-fn moved_aside(path: &Path, known: &Position) -> Option<File> {
+/// Finds the rotated file that `known` refers to, by searching the log's directory for its inode.
+fn find_rotated(path: &Path, known: &Position) -> Option<File> {
     if !known.log.starts_with("file ") {
         return None;
     }
@@ -228,7 +233,8 @@ fn moved_aside(path: &Path, known: &Position) -> Option<File> {
     let file = found.and_then(|entry| File::open(entry.path()).ok());
     if file.is_none() {
         let path = path.display();
-        tracing::warn!(%path, "another file took the log's place while no agent read it, and the old one is gone: its last lines go unread");
+        tracing::warn!(%path, "the log was rotated while the agent was down and the old file is gone; its last \
+             lines cannot be read");
     }
     file
 }
@@ -247,9 +253,9 @@ mod tests {
     fn all(reader: &mut Reader) -> Vec<String> {
         let mut texts = Vec::new();
         loop {
-            let look = reader.look().unwrap();
-            texts.extend(look.lines.into_iter().map(|(_, line)| line.text));
-            if !look.more {
+            let poll = reader.poll().unwrap();
+            texts.extend(poll.lines.into_iter().map(|(_, line)| line.text));
+            if !poll.more {
                 return texts;
             }
         }
@@ -259,9 +265,8 @@ mod tests {
         Reader::open(path, Path::new("/proc"), known).unwrap()
     }
 
-    /// Without it a restart would lose the lines of its time, or tell old ones again.
     #[test]
-    fn goes_on_where_it_was() {
+    fn reader_resumes_from_saved_position() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("kmsg");
         append(&path, "before\n");
@@ -275,7 +280,7 @@ mod tests {
         drop(reader);
         append(&path, "three\n");
         assert_eq!(all(&mut open(&path, Some(&known))), ["three"]);
-        // A file that took its place is all news, and so is another boot's log.
+        // A replacement file is read from its start, and so is the log of another boot.
         fs::write(directory.path().join("other"), "new\n").unwrap();
         let mut reader = open(&path, Some(&known));
         assert_eq!(all(&mut reader), ["three"]);
@@ -285,9 +290,8 @@ mod tests {
         assert_eq!(all(&mut open(&path, Some(&elsewhere))), ["new"]);
     }
 
-    /// Without it what was written to a log between the last look and its rotation would be lost, and an XID with it.
     #[test]
-    fn a_rotated_file_is_read_to_its_end() {
+    fn rotated_log_file_is_read_to_its_end() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("kmsg");
         let moved = directory.path().join("kmsg.1");
@@ -297,11 +301,11 @@ mod tests {
         assert_eq!(all(&mut reader), ["one"]);
         append(&path, "two\n");
         fs::rename(&path, &moved).unwrap();
-        // Its writer has it open still, and nothing is there yet to follow.
+        // The logger still writes to the old file, and the new file does not exist yet.
         append(&moved, "three\n");
         assert_eq!(all(&mut reader), ["two", "three"]);
         append(&path, "");
-        append(&moved, &"longer than one look\n".repeat(MAX_READ / 16));
+        append(&moved, &"longer than one poll\n".repeat(MAX_READ / 16));
         append(&moved, "five");
         append(&path, "six\n");
         let texts = all(&mut reader);
@@ -309,21 +313,19 @@ mod tests {
         assert_eq!(texts[texts.len() - 2..], ["five", "six"]);
         append(&path, "seven\n");
         assert_eq!(all(&mut reader), ["seven"]);
-        // The same while no agent runs.
+        // Rotate the log again while no reader is open.
         let known = reader.position().clone();
         append(&path, "eight\n");
         fs::rename(&path, &moved).unwrap();
         append(&path, "nine\n");
         assert_eq!(all(&mut open(&path, Some(&known))), ["eight", "nine"]);
-        // Where the old file is gone nothing can be done; the new one is news.
+        // If the old file was deleted, only the new file is read.
         fs::remove_file(&moved).unwrap();
         assert_eq!(all(&mut open(&path, Some(&known))), ["nine"]);
     }
 
-    /// Without it a log that was taken away for good would look like one without errors, or one that was emptied be read
-    /// from its middle.
     #[test]
-    fn a_file_that_is_emptied_or_gone_is_noticed() {
+    fn truncated_or_deleted_log_file_is_detected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("kmsg");
         append(&path, "a long line before\n");
@@ -331,41 +333,44 @@ mod tests {
         fs::write(&path, "short\n").unwrap();
         assert_eq!(all(&mut reader), ["short"]);
         fs::remove_file(&path).unwrap();
-        let looks = (0..=MAX_MISSING).map(|_| reader.look());
-        let failed: Vec<bool> = looks.map(|look| look.is_err()).collect();
+        let polls = (0..=MAX_MISSING).map(|_| reader.poll());
+        let failed: Vec<bool> = polls.map(|poll| poll.is_err()).collect();
         assert_eq!(failed.iter().position(|failed| *failed), Some(MAX_MISSING as usize));
     }
 
-    /// Without it the device itself might not be understood.
     #[test]
-    fn the_device_is_read_where_it_may_be() {
+    fn real_dev_kmsg_is_read_in_sequence_order_if_accessible() {
         let device = Path::new("/dev/kmsg");
         if let Err(error) = readable(device) {
-            // Past the test harness, which would swallow it; where stderr is closed nobody reads it.
+            // Write to stderr directly, because the test harness captures `eprintln!`. A write
+            // error is harmless.
             let _ =
                 writeln!(io::stderr(), "SKIPPED: the kernel log's device cannot be read: {error}");
             return;
         }
         let other = Position { log: "another boot".to_owned(), next: 0 };
         let mut reader = open(device, Some(&other));
-        let look = reader.look().unwrap();
-        let numbers = look.lines.iter().map(|(_, line)| line.sequence.unwrap());
+        let poll = reader.poll().unwrap();
+        let numbers = poll.lines.iter().map(|(_, line)| line.sequence.unwrap());
         let numbers: Vec<u64> = numbers.collect();
-        assert!(!numbers.is_empty(), "a kernel that has booted has said something");
+        assert!(!numbers.is_empty(), "a booted kernel should have logged something");
         assert!(numbers.is_sorted_by(|one, next| one < next), "{numbers:?}");
-        let (last, _) = look.lines.last().unwrap();
+        let (last, _) = poll.lines.last().unwrap();
         assert_eq!((last, last.next), (reader.position(), numbers[numbers.len() - 1] + 1));
-        let (first, _) = &look.lines[0];
-        let again = open(device, Some(first)).look().unwrap();
+        let (first, _) = &poll.lines[0];
+        let again = open(device, Some(first)).poll().unwrap();
         assert!(
             again.lines.iter().all(|(at, _)| at.next > first.next),
-            "what was read is not news"
+            "records before the saved position should be skipped"
         );
         let from_the_end = open(device, None);
-        assert!(from_the_end.position().next >= last.next, "what is old is not news");
+        assert!(
+            from_the_end.position().next >= last.next,
+            "without a position, existing records should be skipped"
+        );
     }
 
-    /// Whether there is a record that may be read, found out without what is tested.
+    /// Checks that the device has a readable record, without using the code under test.
     fn readable(device: &Path) -> io::Result<()> {
         let mut file = OpenOptions::new().read(true).custom_flags(NONBLOCKING).open(device)?;
         file.read(&mut [0; MAX_RECORD]).map(drop)

@@ -1,17 +1,19 @@
 use super::line::Line;
 
-/// The time that a line carries. It is only compared with the times of other lines.
+/// The timestamp of a log line. It is only meaningful relative to the timestamps of other lines.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Stamp {
-    /// The text before a time of day, which contains the date in any language. `None` means that the time counts from boot.
+    /// The text before the time of day, which contains the date in any locale. `None` means that
+    /// the time counts from boot.
     date: Option<String>,
     micros: u64,
     has_fraction: bool,
 }
 
 impl Stamp {
-    /// Reads the time of a `/dev/kmsg` record, `[ 812.5]` as `dmesg` prints it, or `08:00:01` with an optional fraction as
-    /// `dmesg -T`, syslog and the journal print it. The kernel's own time is preferred, because syslog records the arrival.
+    /// Parses a line's timestamp: the `/dev/kmsg` header, `[ 812.5]` from `dmesg`, or `08:00:01`
+    /// with an optional fraction from `dmesg -T`, syslog or `journalctl`. The kernel's timestamp is
+    /// preferred, because syslog records the arrival time.
     pub(super) fn of(line: &Line) -> Option<Self> {
         if let Some(micros) = line.at_us {
             return Some(Self { date: None, micros, has_fraction: true });
@@ -23,8 +25,8 @@ impl Stamp {
         })
     }
 
-    /// Whether less than `gap_ms` may have passed between the two. Times in whole seconds can be a second further apart than
-    /// their lines were.
+    /// Returns whether the two lines may have been logged less than `gap_ms` apart. Whole-second
+    /// timestamps can overstate the gap by up to a second.
     pub(super) fn is_within(&self, other: &Self, gap_ms: u64) -> bool {
         let (apart, gap) = (self.micros.abs_diff(other.micros), gap_ms * 1_000);
         self.date == other.date && (apart < gap || (apart == gap && !self.has_fraction))
@@ -45,12 +47,13 @@ impl Stamp {
     }
 }
 
-/// Unlike `parse`, this rejects the sign of `[  +0.000120]`, which is the time since the previous line.
+/// Parses an unsigned number. Unlike `parse`, this rejects the sign in `[  +0.000120]`, which is
+/// the time since the previous line.
 fn digits(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| !text.starts_with('+'))
 }
 
-/// Returns the microseconds that the digits after a decimal point stand for.
+/// Converts the digits after a decimal point to microseconds.
 fn fraction(text: &str) -> Option<u64> {
     let count = text.bytes().take(6).take_while(u8::is_ascii_digit).count();
     Some(digits(&text[..count])? * 10_u64.pow(6 - u32::try_from(count).ok()?))

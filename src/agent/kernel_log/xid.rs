@@ -1,25 +1,26 @@
 use crate::gpu::PciAddress;
 
-/// What the driver writes of an error on a GPU.
+/// An XID error message from the NVIDIA driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Xid {
     pub(super) address: PciAddress,
     pub(super) code: u32,
-    /// What follows the number.
+    /// The message text after the XID code.
     pub(super) detail: String,
 }
 
-/// Begins the driver's report, wherever in the line: `dmesg` and syslog write times in front of it.
+/// Start of an XID message. It can appear anywhere in the line, because `dmesg` and syslog add
+/// timestamps.
 const START: &str = "NVRM: Xid (";
 
 impl Xid {
-    /// Reads `NVRM: Xid (PCI:0000:65:00): 79, pid=1234, name=python3, GPU has fallen off the bus.` Driver versions
-    /// differ in what is between the parentheses (with and without `PCI:`, and a MIG instance after it) and in what follows
-    /// the number (with and without process, or nothing).
+    /// Parses `NVRM: Xid (PCI:0000:65:00): 79, pid=1234, name=python3, GPU has fallen off the bus.`
+    /// Depending on the driver version, the address may lack `PCI:` or be followed by a MIG
+    /// instance, and the process or the whole text after the code may be missing.
     pub(super) fn read(text: &str) -> Option<Self> {
         let rest = &text[text.find(START)? + START.len()..];
-        let (place, rest) = rest.split_once("):")?;
-        let address = place.split_whitespace().next()?.parse().ok()?;
+        let (location, rest) = rest.split_once("):")?;
+        let address = location.split_whitespace().next()?.parse().ok()?;
         let rest = rest.trim_start();
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
         let code = rest[..digits].parse().ok()?;
@@ -35,12 +36,11 @@ mod tests {
     use super::*;
     use crate::kernel_log::{fault::Faults, line::Line};
 
-    /// Lines as drivers of several versions have written them.
+    /// XID lines recorded from several driver versions.
     const RECORDED: &str = include_str!("recorded.txt");
 
-    /// Without it a driver of another version would go unheard, or be misunderstood.
     #[test]
-    fn recorded_lines_are_understood() {
+    fn xid_lines_of_all_recorded_driver_versions_are_parsed() {
         let mut lines = 0;
         for line in RECORDED.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (expected, text) = line.split_once(" | ").unwrap();
@@ -48,7 +48,7 @@ mod tests {
             let (address, code) = expected.split_once(' ').unwrap();
             match code.parse::<u32>() {
                 Ok(code) => {
-                    let xid = found.unwrap_or_else(|| panic!("not understood: {text}"));
+                    let xid = found.unwrap_or_else(|| panic!("failed to parse: {text}"));
                     assert_eq!((xid.address, xid.code), (address.parse().unwrap(), code), "{text}");
                     assert!(!xid.detail.starts_with([',', ' ']), "{text}");
                 }
@@ -62,9 +62,8 @@ mod tests {
         assert_eq!(detail, "pid=1, name=x, GPU has fallen off the bus.");
     }
 
-    /// Without it a line that nobody has thought of could end the thread that reads them.
     #[test]
-    fn fuzz_lines_are_read_or_passed_over() {
+    fn fuzz_kernel_log_lines_are_parsed_without_panic() {
         const SIGNS: [&str; 10] = [
             "NVRM: Xid (",
             "PCI:",

@@ -1,10 +1,11 @@
-/// How much an agent keeps while no report gets through; the least severe events go first.
+/// Limits on the health events that an agent queues while reports fail. The least severe events are
+/// dropped first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutboxBounds {
-    /// Events; 10,000 by default.
+    /// Maximum number of events. Defaults to 10,000.
     pub events: usize,
-    /// Bytes of all events as the wire encodes them; 8 MiB by default. The file in the state directory stays below
-    /// three times as much.
+    /// Maximum total size of the encoded events in bytes. Defaults to 8 MiB. The file in the state
+    /// directory stays below three times this size.
     pub bytes: usize,
 }
 

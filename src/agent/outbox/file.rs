@@ -9,37 +9,40 @@ use prost::Message as _;
 
 use super::record::Record;
 
-/// Begins each record, so that the next whole one is found behind damage.
+/// Magic bytes at the start of each record. They let the reader find the next intact record after
+/// corruption.
 const MARK: [u8; 4] = *b"\xf7NVQ";
-/// Mark, length and checksum.
+/// Size in bytes of a record header: magic bytes, length and checksum.
 const HEAD: usize = 12;
-/// Longest record; a batch of ids is far below it.
+/// Maximum record size in bytes. A record that lists a batch's event IDs is far smaller.
 const MAX_RECORD: usize = 4 << 20;
-/// What is left of a record that was being written when the power went may be longer than this only in theory.
+/// Maximum plausible size of a record torn by a power failure. A longer unreadable tail is treated
+/// as corruption.
 const MAX_TORN: usize = 64 << 10;
 
-/// Records one behind the other: `mark, length, CRC-32, message`, numbers little-endian.
+/// The outbox's append-only file. Each record is `mark, length, CRC-32, message`, with
+/// little-endian integers.
 #[derive(Debug)]
 pub(super) struct QueueFile {
     path: PathBuf,
     file: File,
-    /// Up to where the file is known to be good.
+    /// Length in bytes of the part of the file that is known to be valid.
     length: u64,
 }
 
-/// What a file was found to hold.
+/// The records and problems found when the queue file was opened.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Found {
+pub(super) struct ScanResult {
     pub(super) records: Vec<Record>,
-    /// Bytes of a last record that was never finished; they have been cut off.
+    /// Size in bytes of an incomplete last record, which has been truncated.
     pub(super) torn: usize,
-    /// Where a copy of what cannot be read was kept, and which bytes those are.
+    /// If the file is corrupt, the path of a backup copy and the unreadable byte ranges.
     pub(super) damaged: Option<(PathBuf, Vec<Range<usize>>)>,
 }
 
 impl QueueFile {
-    /// Opens the file, or makes it. Damage is copied aside under a name with `stamp`.
-    pub(super) fn open(path: &Path, stamp: u64) -> io::Result<(Self, Found)> {
+    /// Opens or creates the queue file. A corrupt file is copied to a name that includes `stamp`.
+    pub(super) fn open(path: &Path, stamp: u64) -> io::Result<(Self, ScanResult)> {
         let mut file =
             OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         let mut bytes = Vec::new();
@@ -59,15 +62,15 @@ impl QueueFile {
         file.set_len(end as u64)?;
         file.seek(SeekFrom::End(0))?;
         let queue = Self { path: path.to_owned(), file, length: end as u64 };
-        Ok((queue, Found { records, torn, damaged }))
+        Ok((queue, ScanResult { records, torn, damaged }))
     }
 
     pub(super) fn length(&self) -> u64 {
         self.length
     }
 
-    /// Adds records; with `sync` they are on the disk when this returns. Nothing of them stays where it fails, as
-    /// far as the disk lets itself be told.
+    /// Appends records, and syncs them to disk if `sync` is set. On failure, tries to truncate the
+    /// partial write.
     pub(super) fn append(&mut self, records: &[Record], sync: bool) -> io::Result<()> {
         let bytes = encode(records);
         let written = self.file.write_all(&bytes).and_then(|()| match sync {
@@ -77,7 +80,7 @@ impl QueueFile {
         match written {
             Ok(()) => self.length += bytes.len() as u64,
             Err(_) => {
-                // Where this fails too the file is written anew before anything else is added.
+                // If truncation fails too, the caller rewrites the file before appending again.
                 let _ = self.file.set_len(self.length);
                 let _ = self.file.seek(SeekFrom::Start(self.length));
             }
@@ -85,13 +88,14 @@ impl QueueFile {
         written
     }
 
-    /// From now on writes go elsewhere, as they do when the disk under the file changes its mind.
+    /// Redirects writes to another file, to simulate a failing disk.
     #[cfg(test)]
     pub(super) fn divert(&mut self, file: File) {
         self.file = file;
     }
 
-    /// Replaces the file as a whole: either the old or the new one is there after a crash.
+    /// Atomically replaces the queue file, so that a crash leaves either the old or the new
+    /// version.
     pub(super) fn rewrite(&mut self, records: &[Record]) -> io::Result<()> {
         let bytes = encode(records);
         let new = self.path.with_extension("new");
@@ -113,7 +117,7 @@ fn encode(records: &[Record]) -> Vec<u8> {
     for record in records {
         let message = record.encode_to_vec();
         bytes.extend_from_slice(&MARK);
-        // Bounds far below 4 GiB keep every record below it.
+        // The outbox's size limits keep every record far below 4 GiB.
         bytes.extend_from_slice(&u32::try_from(message.len()).unwrap_or(u32::MAX).to_le_bytes());
         bytes.extend_from_slice(&crc32fast::hash(&message).to_le_bytes());
         bytes.extend_from_slice(&message);
@@ -121,8 +125,9 @@ fn encode(records: &[Record]) -> Vec<u8> {
     bytes
 }
 
-/// All whole records, the ranges between them that cannot be read, and where the last whole one ends. What follows
-/// it is torn, or damage too where it is longer than one write.
+/// Returns the intact records, the unreadable byte ranges between them, and the end offset of the
+/// last intact record. Trailing bytes count as a torn write or, if they are too long for that, as
+/// corruption.
 fn scan(bytes: &[u8]) -> (Vec<Record>, Vec<Range<usize>>, usize) {
     let (mut records, mut damage) = (Vec::new(), Vec::new());
     let (mut at, mut end) = (0, 0);
@@ -178,13 +183,12 @@ mod tests {
         directory.path().join("events.queue")
     }
 
-    /// Without it a kill in the middle of a write would cost the events before it, or stop the agent for good.
     #[test]
-    fn a_torn_tail_is_cut() {
+    fn torn_last_record_is_truncated_on_open() {
         let directory = tempfile::tempdir().unwrap();
         let path = file(&directory);
         let (mut queue, found) = QueueFile::open(&path, 1).unwrap();
-        assert_eq!(found, Found::default());
+        assert_eq!(found, ScanResult::default());
         queue.append(&[record("a"), record("b")], true).unwrap();
         let whole = queue.length();
         queue.append(&[record("c")], true).unwrap();
@@ -200,9 +204,8 @@ mod tests {
         }
     }
 
-    /// Without it a bad block would silently cost all events behind it.
     #[test]
-    fn a_damaged_middle_is_named_and_kept_aside() {
+    fn corrupt_record_is_skipped_and_file_is_backed_up() {
         let directory = tempfile::tempdir().unwrap();
         let path = file(&directory);
         let (mut queue, _) = QueueFile::open(&path, 1).unwrap();
@@ -220,9 +223,8 @@ mod tests {
         assert_eq!(fs::read(aside).unwrap(), bytes);
     }
 
-    /// Without it a file would grow for ever, or be lost when it is written anew.
     #[test]
-    fn a_file_written_anew_holds_what_it_should() {
+    fn rewrite_replaces_records_and_allows_further_appends() {
         let directory = tempfile::tempdir().unwrap();
         let path = file(&directory);
         let (mut queue, _) = QueueFile::open(&path, 1).unwrap();
@@ -233,9 +235,8 @@ mod tests {
         assert_eq!(QueueFile::open(&path, 1).unwrap().1.records, [record("b"), record("c")]);
     }
 
-    /// Without it a file of rubbish could end the agent, or a damaged one cost what is whole in it.
     #[test]
-    fn fuzz_queues_are_scanned() {
+    fn fuzz_queue_file_scan_recovers_valid_records_without_panic() {
         let removed = Record { removed: vec!["a".to_owned()], dropped: 3, ..Record::default() };
         let records = [record("a"), record("b"), removed];
         let target = Target::bytes("outbox").seed(encode(&records));
@@ -243,15 +244,14 @@ mod tests {
             let (records, damage, end) = scan(bytes);
             assert!(end <= bytes.len());
             assert!(damage.iter().all(|range| range.start < range.end && range.end <= bytes.len()));
-            // What was written anew from it is whole.
+            // Re-encoding the recovered records must yield a file without corruption.
             let again = encode(&records);
             assert_eq!(scan(&again), (records, Vec::new(), again.len()));
         });
     }
 
-    /// Without it a record that another version wrote could end the agent.
     #[test]
-    fn fuzz_records_are_read_or_passed_over() {
+    fn fuzz_queue_records_are_decoded_or_skipped() {
         let seed = Record {
             sealed: Some(Sealed { request_id: "r".to_owned(), count: 3 }),
             position: Some(Position { log: "boot".to_owned(), next: 7 }),

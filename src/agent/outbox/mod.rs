@@ -1,25 +1,25 @@
-//! Health events from when they are seen until a report with them is acknowledged. With a state directory they
-//! are on the disk before they are reported, so that neither an outage of the group nor the end of the agent
-//! loses one.
+//! Stores health events until the group acknowledges them. With a state directory, events are
+//! written to disk before they are reported, so they survive both an outage of the group and an
+//! agent restart.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | [`Outbox`] (here) | the door: add, take a batch, let go of it |
-//! | [`OutboxBounds`] (`bounds`), `severity` | how much is kept, and what goes first |
-//! | [`Sighting`], [`NotAdded`] (`sighting`) | what was seen together, and why it may not be added |
-//! | `queue` | the events that wait, and the batch that is being reported |
-//! | `intake` | from a sighting to the disk and the queue |
-//! | `occurrences` | merges the reports of one XID from NVML, the kernel log and DCGM |
-//! | `file`, `record` | the file in the state directory |
+//! | [`Outbox`] (here) | The interface: add events, take a batch, acknowledge it |
+//! | [`OutboxBounds`] (`bounds`), `severity` | Size limits and eviction order |
+//! | [`EventBatch`], [`NotAdded`] (`event_batch`) | Events that were collected together, and errors from adding them |
+//! | `queue` | The queued events and the batch in flight |
+//! | `writer` | Writes collected events to disk and to the queue |
+//! | `occurrences` | Merges the reports of one XID from NVML, the kernel log and DCGM |
+//! | `file`, `record` | The on-disk format |
 
 mod bounds;
+mod event_batch;
 mod file;
-mod intake;
 mod occurrences;
 mod queue;
 mod record;
 mod severity;
-mod sighting;
+mod writer;
 
 use std::{
     sync::{
@@ -33,45 +33,46 @@ use navarch_host::{Clock, Spawner};
 use navarch_proto::api::HealthEvent;
 
 pub use self::bounds::OutboxBounds;
-use self::intake::{Intake, Waiting};
+use self::writer::{OutboxWriter, Waiting};
 pub(super) use self::{
+    event_batch::{EventBatch, EventSource, NotAdded},
     occurrences::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
     queue::Batch,
-    record::{DcgmState, GpuCounters, GpuItem, KeptCounters, Position},
+    record::{DcgmState, GpuCounters, GpuItem, Position, SavedCounters},
     severity::Severity,
-    sighting::{NotAdded, Seen, Sighting},
 };
 use super::{AgentError, state_dir::StateDir};
 
-/// Sightings that wait for the disk.
-const MAX_SIGHTINGS: usize = 256;
-/// How often the file follows the queue when nothing is seen.
+/// Maximum number of event batches waiting for the writer thread.
+const MAX_PENDING_BATCHES: usize = 256;
+/// Interval at which queue changes are saved to disk when no new events arrive.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 
-/// Tells that the thread has ended, however it did.
-struct Ending(Arc<Waiting>);
+/// A drop guard that records that the writer thread has exited, even by panic.
+struct ExitGuard(Arc<Waiting>);
 
-impl Drop for Ending {
+impl Drop for ExitGuard {
     fn drop(&mut self) {
         self.0.end();
     }
 }
 
-/// Health events on their way.
+/// The queue of health events that the group has not acknowledged yet.
 pub(super) struct Outbox {
     waiting: Arc<Waiting>,
-    door: Door,
+    backend: OutboxBackend,
 }
 
-enum Door {
-    /// Nothing is written, so nothing blocks.
-    Memory(Mutex<Intake>),
-    /// A thread writes: a disk that hangs must not silence the node.
-    Disk(SyncSender<Sighting>),
+enum OutboxBackend {
+    /// Events are kept in memory, so adding them never blocks.
+    Memory(Mutex<OutboxWriter>),
+    /// A dedicated thread writes the events, so that a hung disk cannot stop heartbeats.
+    Disk(SyncSender<EventBatch>),
 }
 
 impl Outbox {
-    /// Goes on with the events that the directory holds; none: they are kept in memory.
+    /// Opens the outbox and loads the events stored in the state directory. Without a directory,
+    /// events are kept in memory only.
     pub(super) fn open(
         claim: Option<Arc<StateDir>>,
         bounds: OutboxBounds,
@@ -79,118 +80,124 @@ impl Outbox {
         spawner: &dyn Spawner,
     ) -> Result<Self, AgentError> {
         let in_memory = claim.is_none();
-        let mut intake = Intake::open(claim, bounds, clock.clone())?;
-        let waiting = intake.waiting();
+        let mut writer = OutboxWriter::open(claim, bounds, clock.clone())?;
+        let waiting = writer.waiting();
         if in_memory {
             tracing::warn!(
-                "health events wait in memory only; --state-dir keeps them over a restart"
+                "health events are queued in memory only; set --state-dir to keep them across \
+                 restarts"
             );
-            return Ok(Self { waiting, door: Door::Memory(Mutex::new(intake)) });
+            return Ok(Self { waiting, backend: OutboxBackend::Memory(Mutex::new(writer)) });
         }
-        let (sender, sightings) = sync_channel(MAX_SIGHTINGS);
-        let ending = Ending(Arc::clone(&waiting));
+        let (sender, batches) = sync_channel(MAX_PENDING_BATCHES);
+        let ending = ExitGuard(Arc::clone(&waiting));
         let body = move || {
-            write(&mut intake, &sightings);
+            write(&mut writer, &batches);
             drop(ending);
         };
         spawner.thread("health events", Box::new(body)).map_err(AgentError::Thread)?;
-        Ok(Self { waiting, door: Door::Disk(sender) })
+        Ok(Self { waiting, backend: OutboxBackend::Disk(sender) })
     }
 
-    /// Adds what was seen, without waiting.
-    pub(super) fn try_add(&self, sighting: Sighting) -> Result<(), NotAdded> {
-        if sighting.is_empty() {
+    /// Adds a batch of events without blocking.
+    pub(super) fn try_add(&self, collected: EventBatch) -> Result<(), NotAdded> {
+        if collected.is_empty() {
             return Ok(());
         }
-        match &self.door {
-            Door::Memory(intake) => take_in(intake, sighting),
-            Door::Disk(sender) => sender.try_send(sighting).map_err(|error| match error {
-                TrySendError::Full(sighting) => NotAdded::Full(Box::new(sighting)),
-                TrySendError::Disconnected(_) => NotAdded::Ended,
-            })?,
+        match &self.backend {
+            OutboxBackend::Memory(writer) => ingest(writer, collected),
+            OutboxBackend::Disk(sender) => {
+                sender.try_send(collected).map_err(|error| match error {
+                    TrySendError::Full(collected) => NotAdded::Full(Box::new(collected)),
+                    TrySendError::Disconnected(_) => NotAdded::Ended,
+                })?
+            }
         }
         Ok(())
     }
 
-    /// Adds what was seen in the kernel log up to `position`; waits while the disk cannot keep up.
+    /// Adds the events read from the kernel log up to `position`. Blocks while the writer thread's
+    /// queue is full.
     pub(super) fn add_from_log(
         &self,
         events: Vec<HealthEvent>,
         position: Position,
     ) -> Result<(), NotAdded> {
         let position = Some(position);
-        let sighting = Sighting { events, position, ..Sighting::by(Seen::KernelLog) };
-        match &self.door {
-            Door::Memory(intake) => take_in(intake, sighting),
-            Door::Disk(sender) => sender.send(sighting).map_err(|_| NotAdded::Ended)?,
+        let collected = EventBatch { events, position, ..EventBatch::by(EventSource::KernelLog) };
+        match &self.backend {
+            OutboxBackend::Memory(writer) => ingest(writer, collected),
+            OutboxBackend::Disk(sender) => sender.send(collected).map_err(|_| NotAdded::Ended)?,
         }
         Ok(())
     }
 
-    /// Whether the thread that writes has ended before its agent: nothing can be added any more.
+    /// Returns whether the writer thread has exited, in which case no more events can be added.
     pub(super) fn has_ended(&self) -> bool {
         self.waiting.has_ended()
     }
 
     /// Waits until events are added.
-    pub(super) async fn news(&self) {
-        self.waiting.news.notified().await;
+    pub(super) async fn added(&self) {
+        self.waiting.added.notified().await;
     }
 
-    /// The oldest events, at most `limit`; the same until they are acknowledged.
+    /// Returns up to `limit` of the oldest events. The same batch is returned until it is
+    /// acknowledged.
     pub(super) fn batch(&self, limit: usize) -> Option<Batch> {
         self.waiting.lock().batch(limit)
     }
 
-    /// Lets go of events whose report was acknowledged.
+    /// Removes the events of a batch that the group has acknowledged.
     pub(super) fn acknowledged(&self, batch: &Batch) {
         self.waiting.lock().acknowledged(batch);
     }
 
-    /// Tries a batch that the group refuses in halves; an event that it refuses alone is dropped and handed out.
+    /// Halves a batch that the group rejected. If the batch has a single event, drops and returns
+    /// that event.
     pub(super) fn refused(&self, batch: &Batch) -> Option<HealthEvent> {
         self.waiting.lock().refused(batch)
     }
 
-    /// How many events wait, and how many were dropped so far.
+    /// Returns the number of queued events and the total number of dropped events.
     pub(super) fn counts(&self) -> (usize, u64) {
         let queue = self.waiting.lock();
         (queue.len(), queue.dropped())
     }
 
-    /// How far the kernel log was read before the agent started.
+    /// Returns the saved kernel log position, from which reading resumes after a restart.
     pub(super) fn position(&self) -> Option<Position> {
         self.waiting.lock().position()
     }
 
-    /// The memory errors that had been told before the agent started.
-    pub(super) fn counters(&self) -> Option<KeptCounters> {
+    /// Returns the saved ECC error counters, which cover the errors that were already reported.
+    pub(super) fn counters(&self) -> Option<SavedCounters> {
         self.waiting.lock().counters()
     }
 
-    /// Returns what was last saved from DCGM, possibly by an earlier run of the agent.
+    /// Returns the saved DCGM state, which may come from an earlier agent process.
     pub(super) fn dcgm_state(&self) -> Option<DcgmState> {
         self.waiting.lock().dcgm_state()
     }
 }
 
-/// Writes until the outbox is gone.
-fn write(intake: &mut Intake, sightings: &Receiver<Sighting>) {
+/// Runs the writer thread until the outbox is dropped.
+fn write(writer: &mut OutboxWriter, batches: &Receiver<EventBatch>) {
     loop {
-        match sightings.recv_timeout(SAVE_EVERY) {
-            // All that waits goes to the disk with one sync.
+        match batches.recv_timeout(SAVE_EVERY) {
+            // Write all pending batches with a single fsync.
             Ok(first) => {
-                let rest = sightings.try_iter().take(MAX_SIGHTINGS);
-                intake.take_in(std::iter::once(first).chain(rest).collect());
+                let rest = batches.try_iter().take(MAX_PENDING_BATCHES);
+                writer.ingest(std::iter::once(first).chain(rest).collect());
             }
-            Err(RecvTimeoutError::Timeout) => intake.save(),
-            Err(RecvTimeoutError::Disconnected) => return intake.save(),
+            Err(RecvTimeoutError::Timeout) => writer.save(),
+            Err(RecvTimeoutError::Disconnected) => return writer.save(),
         }
     }
 }
 
-fn take_in(intake: &Mutex<Intake>, sighting: Sighting) {
-    intake.lock().unwrap_or_else(PoisonError::into_inner).take_in(vec![sighting]);
+fn ingest(writer: &Mutex<OutboxWriter>, collected: EventBatch) {
+    writer.lock().unwrap_or_else(PoisonError::into_inner).ingest(vec![collected]);
 }
 
 #[cfg(test)]

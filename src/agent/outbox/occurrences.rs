@@ -6,35 +6,40 @@ use navarch_proto::{
 };
 use navarch_reports::REPEAT_OF;
 
-use super::sighting::Seen;
+use super::event_batch::EventSource;
 
-/// A burst ends when its XID is not seen for this long. A process needs longer than this to start and crash again.
+/// A burst ends when its XID is not seen for this long. A process needs longer than this to start
+/// and crash again.
 pub(crate) const BURST_GAP_MS: u64 = 1_000;
-/// A burst that goes on is reported again at this interval, so that a repair that did not end it is noticed.
+/// An ongoing burst is reported again at this interval, so that an ineffective repair is noticed.
 pub(crate) const REPEAT_AFTER_MS: u64 = 60_000;
 
-/// How far apart the times may be that NVML and the kernel log give the same XID.
+/// Maximum difference between NVML's and the kernel log's timestamps for the same XID.
 const WINDOW_MS: u64 = 5_000;
-/// DCGM gives no time, so its XID has the time of the poll. That is much later if DCGM did not respond for a while.
+/// How long before a DCGM poll a matching XID may have occurred. DCGM's XIDs carry the poll time,
+/// which is much later if DCGM was unresponsive for a while.
 const BEFORE_DCGM_MS: u64 = 3_600_000;
-/// A line of a log file has the time at which it was read, which can be after DCGM's poll.
+/// How long after a DCGM poll a matching XID may be timestamped. Lines from a log file carry the
+/// time at which they were read.
 const AFTER_DCGM_MS: u64 = 30_000;
-/// Beyond this many occurrences the oldest is forgotten, and its XID may be reported twice.
+/// Maximum number of tracked occurrences. The oldest is evicted first, and its XID may then be
+/// reported twice.
 const MAX_REMEMBERED: usize = 1_024;
-/// The index of a GPU that is not known.
+/// Placeholder index for an unidentified GPU.
 const UNKNOWN_GPU: i32 = -1;
 
-/// Recent XIDs, and which sources have reported each. A source joins an occurrence only once, so two crashes on one GPU stay
-/// two events. Occurrences are matched by when they happened, because one source may be read long after another.
+/// Deduplicates XIDs across NVML, the kernel log and DCGM. Each source matches an occurrence only
+/// once, so two crashes on one GPU remain two events. Matching uses event times, because one source
+/// may be read long after another.
 #[derive(Debug, Default)]
 pub(super) struct Occurrences(VecDeque<Occurrence>);
 
 #[derive(Debug)]
 struct Occurrence {
-    /// The report that became the event.
+    /// The first report of the XID, which became the health event.
     first: Report,
-    /// The sources that reported it later, with the IDs of their reports.
-    others: Vec<(Seen, String)>,
+    /// The other sources that later reported the same XID, with their event IDs.
+    others: Vec<(EventSource, String)>,
     /// The time of NVML's latest report.
     last_nvml_ms: Option<u64>,
     reported_ms: u64,
@@ -43,7 +48,7 @@ struct Occurrence {
 /// One source's report of an XID.
 #[derive(Debug)]
 struct Report {
-    seen: Seen,
+    source: EventSource,
     event_id: String,
     at_ms: u64,
     gpu_index: i32,
@@ -51,8 +56,8 @@ struct Report {
     code: String,
 }
 
-/// Returns the part of a driver's message that changes how severe its XID is: the recovery action of XID 154, whether a link
-/// error is fatal, or whether a memory error requires a reset.
+/// Returns the part of a driver's message that changes how severe its XID is: the recovery action
+/// of XID 154, whether a link error is fatal, or whether a memory error requires a reset.
 pub(crate) fn severity_detail(message: &str) -> Option<&str> {
     if let Some((_, change)) = message.split_once("recovery action changed") {
         return Some(change.rsplit_once(" to ").map_or(change, |(_, action)| action));
@@ -61,30 +66,32 @@ pub(crate) fn severity_detail(message: &str) -> Option<&str> {
 }
 
 impl Occurrences {
-    /// Returns the event to report, or `None` if it adds nothing to an earlier one. An event without a time happened now.
+    /// Returns the event to report, or `None` if it duplicates an earlier one. An event without a
+    /// timestamp is assumed to have occurred at `now_ms`.
     pub(super) fn add(
         &mut self,
         event: &HealthEvent,
-        seen: Seen,
+        source: EventSource,
         now_ms: u64,
     ) -> Option<HealthEvent> {
         if event.event_type() != HealthEventType::Xid {
             return Some(event.clone());
         }
         if let Some(earlier) = event.metrics.get(REPEAT_OF) {
-            // The first line of its burst may have been merged into another source's event.
+            // The first line of this event's burst may have been merged into another source's
+            // event.
             let merged =
                 self.0.iter().find(|known| known.others.iter().any(|(_, id)| id == earlier));
             return Some(merged.map_or_else(|| event.clone(), |known| known.repeat(event)));
         }
         let id = &event.event_id;
         if !id.is_empty() && self.0.iter().any(|known| known.first.event_id == *id) {
-            // The intake is retrying after a panic.
+            // The outbox writer is retrying this event after a panic.
             return Some(event.clone());
         }
-        let report = Report::of(event, seen, now_ms);
-        // Without times of their own, nothing shows that two events belong to one burst.
-        let nvml_ms = time_of(event).filter(|_| seen == Seen::Driver);
+        let report = Report::of(event, source, now_ms);
+        // Only NVML events that have timestamps can be grouped into a burst.
+        let nvml_ms = time_of(event).filter(|_| source == EventSource::Driver);
         let mut recent = self.0.iter_mut().rev();
         if let Some(known) = recent.find(|known| nvml_ms.is_some() && known.has_burst_of(&report)) {
             known.last_nvml_ms = nvml_ms;
@@ -97,11 +104,12 @@ impl Occurrences {
         let matches = self.matches(&report);
         for &index in &matches {
             let known = &mut self.0[index];
-            known.others.push((seen, id.clone()));
+            known.others.push((source, id.clone()));
             known.last_nvml_ms = nvml_ms.or(known.last_nvml_ms);
         }
         if let Some(&index) = matches.first() {
-            // NVML gives only the number, and for some XIDs the text decides.
+            // Keep a duplicate whose text affects the severity, because NVML reports only the XID
+            // code.
             return severity_detail(&event.message).map(|_| self.0[index].repeat(event));
         }
         if self.0.len() == MAX_REMEMBERED {
@@ -112,40 +120,42 @@ impl Occurrences {
         Some(event.clone())
     }
 
-    /// Returns the nearest occurrence on the same GPU, or all of them for DCGM, which lists an XID once however often it
-    /// occurred. If a GPU is unknown, only a single candidate matches, because a guess could lose another GPU's XID.
+    /// Returns the occurrences that a report duplicates: the closest in time on the same GPU or,
+    /// for DCGM, all of them, because DCGM lists a repeated XID only once. If a GPU is
+    /// unidentified, only a sole candidate matches, because a guess could lose another GPU's XID.
     fn matches(&self, report: &Report) -> Vec<usize> {
-        let (mut same, mut perhaps) = (Vec::new(), Vec::new());
+        let (mut same, mut candidates) = (Vec::new(), Vec::new());
         for (index, known) in self.0.iter().enumerate().filter(|(_, known)| known.awaits(report)) {
             match report.is_on_gpu_of(&known.first) {
                 Some(true) => same.push(index),
                 Some(false) => {}
-                None => perhaps.push(index),
+                None => candidates.push(index),
             }
         }
         same.sort_by_key(|&index| self.0[index].first.at_ms.abs_diff(report.at_ms));
-        if report.seen != Seen::Dcgm {
+        if report.source != EventSource::Dcgm {
             same.truncate(1);
         }
-        if same.is_empty() && perhaps.len() == 1 { perhaps } else { same }
+        if same.is_empty() && candidates.len() == 1 { candidates } else { same }
     }
 }
 
 impl Occurrence {
-    /// Whether the report has this XID and a matching time, and comes from a source that has not reported it yet.
+    /// Returns whether the report has this occurrence's XID and a matching time, and comes from a
+    /// source that has not reported it yet.
     fn awaits(&self, report: &Report) -> bool {
         let first = &self.first;
         let fits_poll = |at_ms: u64, poll_ms: u64| {
             let earliest_ms = poll_ms.saturating_sub(BEFORE_DCGM_MS);
             (earliest_ms..=poll_ms.saturating_add(AFTER_DCGM_MS)).contains(&at_ms)
         };
-        let is_near = match (first.seen, report.seen) {
-            (_, Seen::Dcgm) => fits_poll(first.at_ms, report.at_ms),
-            (Seen::Dcgm, _) => fits_poll(report.at_ms, first.at_ms),
+        let is_near = match (first.source, report.source) {
+            (_, EventSource::Dcgm) => fits_poll(first.at_ms, report.at_ms),
+            (EventSource::Dcgm, _) => fits_poll(report.at_ms, first.at_ms),
             _ => first.at_ms.abs_diff(report.at_ms) <= WINDOW_MS,
         };
-        let has_source =
-            first.seen == report.seen || self.others.iter().any(|(seen, _)| *seen == report.seen);
+        let has_source = first.source == report.source
+            || self.others.iter().any(|(source, _)| *source == report.source);
         is_near && !has_source && first.code == report.code
     }
 
@@ -163,9 +173,9 @@ impl Occurrence {
 }
 
 impl Report {
-    fn of(event: &HealthEvent, seen: Seen, now_ms: u64) -> Self {
+    fn of(event: &HealthEvent, source: EventSource, now_ms: u64) -> Self {
         Self {
-            seen,
+            source,
             event_id: event.event_id.clone(),
             at_ms: time_of(event).unwrap_or(now_ms),
             gpu_index: event.gpu_index,
@@ -174,7 +184,8 @@ impl Report {
         }
     }
 
-    /// Returns `None` if one of the two could not be mapped to a GPU.
+    /// Returns whether both reports are about the same GPU, or `None` if either GPU is
+    /// unidentified.
     fn is_on_gpu_of(&self, other: &Self) -> Option<bool> {
         if !self.gpu_uuid.is_empty() && !other.gpu_uuid.is_empty() {
             return Some(self.gpu_uuid == other.gpu_uuid);
@@ -184,7 +195,8 @@ impl Report {
     }
 }
 
-/// Returns milliseconds since the Unix epoch, or `None` for an earlier time.
+/// Returns the event's time in milliseconds since the Unix epoch, or `None` if it is missing or
+/// negative.
 fn time_of(event: &HealthEvent) -> Option<u64> {
     event.timestamp.as_ref().filter(|time| time.seconds >= 0).map(to_unix_ms)
 }

@@ -1,7 +1,7 @@
 use navarch_proto::timestamp::from_unix_ms;
 
 use super::{
-    Seen::{Dcgm, Driver, KernelLog},
+    EventSource::{Dcgm, Driver, KernelLog},
     *,
 };
 
@@ -16,34 +16,33 @@ fn xid(code: &str, gpu_index: i32, at_ms: u64) -> HealthEvent {
 }
 
 impl Occurrences {
-    fn is_second(&mut self, event: &HealthEvent, seen: Seen, now_ms: u64) -> bool {
-        self.add(event, seen, now_ms).is_none()
+    fn is_second(&mut self, event: &HealthEvent, source: EventSource, now_ms: u64) -> bool {
+        self.add(event, source, now_ms).is_none()
     }
 }
 
-/// Taken in one after the other, an hour late.
-fn plays(table: &[(Seen, &str, i32, u64, bool)]) {
+/// Adds each row's XID an hour after it occurred, and checks whether it is treated as a duplicate.
+fn assert_deduplication(table: &[(EventSource, &str, i32, u64, bool)]) {
     let mut occurrences = Occurrences::default();
-    for &(seen, code, gpu, at_ms, second) in table {
+    for &(source, code, gpu, at_ms, second) in table {
         let event = xid(code, gpu, at_ms);
-        let told = occurrences.is_second(&event, seen, 3_600_000 + at_ms);
-        assert_eq!(told, second, "{seen:?} {code} on {gpu} at {at_ms}");
+        let is_duplicate = occurrences.is_second(&event, source, 3_600_000 + at_ms);
+        assert_eq!(is_duplicate, second, "{source:?} {code} on {gpu} at {at_ms}");
     }
 }
 
-/// Without it one XID would count twice, or two as one.
 #[test]
-fn what_both_tell_is_one() {
-    plays(&[
+fn xid_from_nvml_and_kernel_log_is_one_event() {
+    assert_deduplication(&[
         (KernelLog, "79", 3, 1_000, false),
         (Driver, "79", 3, 1_100, true),
-        // The pair is complete: this is another one.
+        // Both sources have reported the first occurrence, so this is a new one.
         (Driver, "79", 3, 2_200, false),
         (Driver, "79", 3, 3_300, false),
         (KernelLog, "79", 3, 3_400, true),
         (KernelLog, "79", 3, 3_400, true),
         (KernelLog, "79", 3, 3_400, false),
-        // Other codes and other GPUs have nothing to do with it.
+        // Reports with a different XID code or GPU do not match.
         (Driver, "31", 0, 2_000, false),
         (KernelLog, "31", 1, 2_000, false),
         (KernelLog, "13", 0, 2_000, false),
@@ -56,14 +55,12 @@ fn what_both_tell_is_one() {
     );
 }
 
-/// Without it an XID of an hour ago that the log tells at a start would take away the one that the driver tells now,
-/// and one that is read late would count twice.
 #[test]
-fn it_counts_when_it_happened_and_not_when_it_was_read() {
-    plays(&[
+fn xids_are_matched_by_event_time_not_read_time() {
+    assert_deduplication(&[
         (KernelLog, "48", 0, 100_000, false),
         (Driver, "48", 0, 105_001, false),
-        // Told in another order than they happened, and each finds its own.
+        // Reports that arrive out of order each match the closest occurrence.
         (KernelLog, "48", 0, 200_000, false),
         (KernelLog, "48", 0, 204_000, false),
         (Driver, "48", 0, 204_100, true),
@@ -77,21 +74,20 @@ fn it_counts_when_it_happened_and_not_when_it_was_read() {
     assert!(occurrences.is_second(&xid("48", 0, 9_000), KernelLog, 50_000));
 }
 
-/// Without it the XID of one GPU would be lost for that of another.
 #[test]
-fn a_gpu_that_is_not_known_is_guessed_only_where_there_is_no_other() {
-    plays(&[
+fn xid_on_unknown_gpu_is_merged_only_with_a_sole_candidate() {
+    assert_deduplication(&[
         (KernelLog, "94", -1, 1_000, false),
         (Driver, "94", 5, 1_100, true),
-        // Two may be it.
+        // Two GPUs are candidates, so the report is not merged.
         (Driver, "94", 1, 20_000, false),
         (Driver, "94", 2, 20_000, false),
         (KernelLog, "94", -1, 20_100, false),
-        // Two were not mapped, and these are not the reason to lose one.
+        // Two reports have unknown GPUs, so neither is merged with the third.
         (KernelLog, "63", -1, 40_000, false),
         (KernelLog, "63", -1, 40_000, false),
         (Driver, "63", 7, 40_000, false),
-        // What is known comes first.
+        // A match on a known GPU takes precedence.
         (KernelLog, "31", -1, 60_000, false),
         (KernelLog, "31", 4, 61_000, false),
         (Driver, "31", 4, 60_000, true),
@@ -100,13 +96,16 @@ fn a_gpu_that_is_not_known_is_guessed_only_where_there_is_no_other() {
     let on = |uuid: &str, index| HealthEvent { gpu_uuid: uuid.to_owned(), ..xid("79", index, 0) };
     let mut occurrences = Occurrences::default();
     assert!(!occurrences.is_second(&on("GPU-a", 0), KernelLog, 0));
-    assert!(!occurrences.is_second(&on("GPU-b", -1), Driver, 0), "another, by its UUID");
-    assert!(occurrences.is_second(&on("GPU-a", -1), Driver, 0), "the same, by its UUID");
+    assert!(
+        !occurrences.is_second(&on("GPU-b", -1), Driver, 0),
+        "a different UUID is a different GPU"
+    );
+    assert!(occurrences.is_second(&on("GPU-a", -1), Driver, 0), "the same UUID is the same GPU");
 }
 
-/// Without it an event that is taken in a second time, after a panic, would find itself two partners.
+/// An event is ingested twice when the outbox writer retries after a panic.
 #[test]
-fn an_event_that_is_taken_in_again_is_one() {
+fn reingested_event_creates_only_one_occurrence() {
     let event = HealthEvent { event_id: "e".to_owned(), ..xid("79", 0, 0) };
     let mut occurrences = Occurrences::default();
     assert!(!occurrences.is_second(&event, Driver, 0) && !occurrences.is_second(&event, Driver, 0));
@@ -116,7 +115,7 @@ fn an_event_that_is_taken_in_again_is_one() {
 
 #[test]
 fn burst_of_nvml_events_is_one_event() {
-    plays(&[
+    assert_deduplication(&[
         (Driver, "13", 3, 1_000, false),
         (Driver, "13", 4, 1_001, false),
         (Driver, "43", 3, 1_002, false),
@@ -137,7 +136,7 @@ fn burst_of_nvml_events_is_one_event() {
 
 #[test]
 fn xid_from_all_three_sources_is_one_event() {
-    plays(&[
+    assert_deduplication(&[
         (KernelLog, "94", 2, 1_000, false),
         (Driver, "94", 2, 1_100, true),
         (KernelLog, "94", 2, 9_000, false),
@@ -148,7 +147,7 @@ fn xid_from_all_three_sources_is_one_event() {
         (KernelLog, "95", 2, 31_100, true),
         (Driver, "95", 2, 31_200, true),
         (KernelLog, "95", 2, 40_000, false),
-        // DCGM was restarted, and is the only source of this one.
+        // DCGM was restarted and is the only source of this XID.
         (Dcgm, "94", 2, 900_000, false),
     ]);
 }

@@ -5,25 +5,26 @@ use prost::Message as _;
 
 use super::{
     OutboxBounds,
-    record::{DcgmState, KeptCounters, Position, Record, Sealed},
+    record::{DcgmState, Position, Record, SavedCounters, Sealed},
     severity::Severity,
 };
 
-/// Events that wait for a report that is acknowledged, oldest first.
+/// The unacknowledged health events, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     bounds: OutboxBounds,
     events: VecDeque<Waiting>,
     bytes: usize,
     ids: HashSet<String>,
-    /// The batch that is being reported, from its first try to its acknowledgement: always the oldest events.
+    /// The batch in flight, from its first attempt until its acknowledgment. It always consists of
+    /// the oldest events.
     sealed: Option<Sealed>,
     position: Option<Position>,
-    counters: Option<KeptCounters>,
+    counters: Option<SavedCounters>,
     dcgm: Option<DcgmState>,
-    /// Events that were given up for lack of room, that could not be kept, or that the group refused.
+    /// Number of events dropped because of overflow, a storage failure or rejection by the group.
     dropped: u64,
-    /// What the file does not know yet.
+    /// Changes that have not been written to the file yet.
     unwritten: Record,
 }
 
@@ -34,7 +35,7 @@ struct Waiting {
     severity: Severity,
 }
 
-/// Events that are reported together, and the id under which a repeat counts once.
+/// Events that are reported together, with the request ID by which the group deduplicates retries.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Batch {
     pub(crate) request_id: String,
@@ -42,7 +43,7 @@ pub(crate) struct Batch {
 }
 
 impl Queue {
-    /// The queue that `records` of a file amount to.
+    /// Rebuilds the queue by replaying the file's records.
     pub(super) fn of(bounds: OutboxBounds, records: Vec<Record>) -> Self {
         let mut queue = Self { bounds, ..Self::default() };
         for record in records {
@@ -51,7 +52,7 @@ impl Queue {
             if let Some(event) = record.event {
                 queue.push(event);
             }
-            queue.has_read(record.position, record.counters, record.dcgm);
+            queue.update_progress(record.position, record.counters, record.dcgm);
             if let Some(sealed) = record.sealed {
                 queue.sealed = Some(sealed).filter(|sealed| sealed.count > 0);
             }
@@ -60,8 +61,8 @@ impl Queue {
         queue
     }
 
-    /// What a file must hold to be this queue.
-    pub(super) fn image(&mut self) -> Vec<Record> {
+    /// Returns a snapshot of the queue as records, for rewriting the file.
+    pub(super) fn snapshot(&mut self) -> Vec<Record> {
         self.unwritten = Record::default();
         let head = Record {
             position: self.position.clone(),
@@ -75,17 +76,18 @@ impl Queue {
         std::iter::once(head).chain(events).collect()
     }
 
-    /// Adds events that have been seen, and lets go of others where there is no room for all.
+    /// Adds events, and evicts the least severe ones if the queue exceeds its limits.
     pub(super) fn add(&mut self, events: Vec<HealthEvent>) {
         events.into_iter().for_each(|event| self.push(event));
         self.make_room();
     }
 
-    /// Takes over how far the kernel log, the GPUs' counters and DCGM have been read, where that is given.
-    pub(super) fn has_read(
+    /// Updates the kernel log position, GPU counters and DCGM state. A `None` argument keeps the
+    /// current value.
+    pub(super) fn update_progress(
         &mut self,
         log: Option<Position>,
-        counters: Option<KeptCounters>,
+        counters: Option<SavedCounters>,
         dcgm: Option<DcgmState>,
     ) {
         self.position = log.or_else(|| self.position.take());
@@ -93,7 +95,8 @@ impl Queue {
         self.dcgm = dcgm.or_else(|| self.dcgm.take());
     }
 
-    /// The oldest events, at most `limit`: the same ones under the same id until they are acknowledged.
+    /// Returns up to `limit` of the oldest events. The same events and request ID are returned
+    /// until they are acknowledged.
     pub(super) fn batch(&mut self, limit: usize) -> Option<Batch> {
         let count = match self.sealed_count() {
             0 => self.events.len().min(limit),
@@ -110,7 +113,7 @@ impl Queue {
         Some(Batch { request_id, events })
     }
 
-    /// Lets go of a batch that was acknowledged.
+    /// Removes the events of an acknowledged batch.
     pub(super) fn acknowledged(&mut self, batch: &Batch) {
         let ids: Vec<_> = batch.events.iter().map(|event| event.event_id.clone()).collect();
         self.remove(&ids);
@@ -119,8 +122,8 @@ impl Queue {
         self.sealed = None;
     }
 
-    /// A batch that the group will not have: it is tried again in halves, and what is refused alone is dropped. The
-    /// event that was.
+    /// Halves a batch that the group rejected. If the batch has a single event, drops and returns
+    /// that event.
     pub(super) fn refused(&mut self, batch: &Batch) -> Option<HealthEvent> {
         match batch.events.as_slice() {
             [event] => {
@@ -135,7 +138,8 @@ impl Queue {
         }
     }
 
-    /// What changed since this was asked last, other than by what was seen and read; none: nothing.
+    /// Takes the bookkeeping changes (removals, drop count, batch in flight) since the last call,
+    /// or `None` if there are none.
     pub(super) fn take_unwritten(&mut self) -> Option<Record> {
         let record = std::mem::take(&mut self.unwritten);
         (record != Record::default()).then_some(record)
@@ -153,7 +157,7 @@ impl Queue {
         self.position.clone()
     }
 
-    pub(super) fn counters(&self) -> Option<KeptCounters> {
+    pub(super) fn counters(&self) -> Option<SavedCounters> {
         self.counters.clone()
     }
 
@@ -161,7 +165,8 @@ impl Queue {
         self.dcgm.clone()
     }
 
-    /// Adds an event, unless it was seen twice: a crash may come between it and the position behind it.
+    /// Adds an event unless its ID is already queued. Duplicates occur after a crash between
+    /// writing an event and writing its log position.
     fn push(&mut self, event: HealthEvent) {
         if !self.ids.insert(event.event_id.clone()) {
             return;
@@ -200,7 +205,7 @@ impl Queue {
         self.bytes = self.events.iter().map(|waiting| waiting.bytes).sum();
     }
 
-    /// A batch under way stays whole.
+    /// Evicts events until the queue is within its limits. The batch in flight is never evicted.
     fn make_room(&mut self) {
         let excess = |queue: &Self| {
             queue.events.len() > queue.bounds.events || queue.bytes > queue.bounds.bytes
@@ -209,7 +214,7 @@ impl Queue {
         while excess(self) {
             let free = self.events.iter().enumerate().skip(self.sealed_count());
             let free = free.map(|(index, waiting)| (index, waiting.severity));
-            let Some(index) = Severity::first_to_go(free) else { break };
+            let Some(index) = Severity::first_to_evict(free) else { break };
             if let Some(waiting) = self.events.remove(index) {
                 self.bytes -= waiting.bytes;
                 self.ids.remove(&waiting.event.event_id);
@@ -222,7 +227,7 @@ impl Queue {
         }
     }
 
-    /// Counts events that nobody will hear of.
+    /// Adds to the count of events that will never be reported.
     pub(super) fn count_dropped(&mut self, count: u64) {
         self.dropped += count;
         self.unwritten.dropped = self.dropped;
@@ -251,9 +256,8 @@ mod tests {
         Queue::of(OutboxBounds { events, bytes }, Vec::new())
     }
 
-    /// Without it a GPU that fell off the bus would make room for a corrected bit, or losses go uncounted.
     #[test]
-    fn the_least_severe_and_oldest_go_first() {
+    fn full_queue_evicts_oldest_of_least_severe_events() {
         use HealthEventType::{EccDbe, EccSbe, Thermal, Xid};
         let mut queue = bounded(3, 1 << 20);
         let kinds = [("x1", Xid), ("s1", EccSbe), ("t1", Thermal), ("s2", EccSbe), ("d1", EccDbe)];
@@ -270,19 +274,19 @@ mod tests {
         assert_eq!(ids(&tight), ["2345", "3456"]);
     }
 
-    /// Without it a retry would carry other events under the same id, and those would count as reported.
+    /// The group deduplicates by request ID, so events added to a retried batch would be lost.
     #[test]
-    fn a_batch_stays_what_it_was_until_it_is_acknowledged() {
+    fn batch_in_flight_is_unchanged_until_acknowledged() {
         let mut queue = bounded(3, 1 << 20);
         assert_eq!(queue.batch(2), None);
         queue.add(xids(&["a", "b", "c"]));
         let first = queue.batch(2).unwrap();
         assert_eq!(first.events.len(), 2);
         queue.add(xids(&["d", "e"]));
-        assert_eq!(ids(&queue), ["a", "b", "e"], "a batch under way is kept");
+        assert_eq!(ids(&queue), ["a", "b", "e"], "the batch in flight must not be evicted");
         assert_eq!(queue.batch(2).as_ref(), Some(&first));
-        // A restart in between does not change it either.
-        let mut again = Queue::of(queue.bounds, queue.image());
+        // A restart does not change the batch either.
+        let mut again = Queue::of(queue.bounds, queue.snapshot());
         assert_eq!(again.batch(500).as_ref(), Some(&first));
         assert_eq!(again.dropped(), 2);
         queue.acknowledged(&first);
@@ -293,9 +297,8 @@ mod tests {
         assert_eq!((queue.batch(2), queue.len(), queue.bytes), (None, 0, 0));
     }
 
-    /// Without it one event that the group refuses would hold up all others for ever.
     #[test]
-    fn what_is_refused_alone_is_dropped() {
+    fn rejected_batch_is_split_until_only_the_bad_event_is_dropped() {
         let mut queue = bounded(10, 1 << 20);
         queue.add(xids(&["a", "bad", "c"]));
         let mut refused = Vec::new();

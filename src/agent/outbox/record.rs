@@ -1,12 +1,12 @@
 use navarch_proto::api::HealthEvent;
 
-/// One line of the file: whatever of it is set holds from here on.
+/// One record of the queue file. Each field that is set updates the queue's state on replay.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Record {
-    /// An event that was seen.
+    /// An event to add to the queue.
     #[prost(message, optional, tag = "1")]
     pub(super) event: Option<HealthEvent>,
-    /// Events that need not be kept any more, by id.
+    /// IDs of events to remove from the queue.
     #[prost(string, repeated, tag = "2")]
     pub(super) removed: Vec<String>,
     /// The batch that is being reported.
@@ -15,18 +15,18 @@ pub(super) struct Record {
     /// How far the kernel log has been read.
     #[prost(message, optional, tag = "4")]
     pub(super) position: Option<Position>,
-    /// Events given up so far, all together; 0: as before.
+    /// Total number of dropped events, or 0 if unchanged.
     #[prost(uint64, tag = "5")]
     pub(super) dropped: u64,
-    /// The memory errors that have been told.
+    /// The ECC error counters up to which errors have been reported.
     #[prost(message, optional, tag = "6")]
-    pub(super) counters: Option<KeptCounters>,
-    /// What has been learned from DCGM.
+    pub(super) counters: Option<SavedCounters>,
+    /// The DCGM monitor's state.
     #[prost(message, optional, tag = "7")]
     pub(super) dcgm: Option<DcgmState>,
 }
 
-/// The oldest `count` events, reported under one id.
+/// The batch in flight: the oldest `count` events, reported under one request ID.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Sealed {
     #[prost(string, tag = "1")]
@@ -35,28 +35,30 @@ pub(super) struct Sealed {
     pub(super) count: u64,
 }
 
-/// How far a kernel log has been read.
+/// A read position in the kernel log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Position {
-    /// The boot, or the file, that numbers belong to.
+    /// Identifies the log: the boot ID for `/dev/kmsg`, or the device and inode for a file.
     #[prost(string, tag = "1")]
     pub(crate) log: String,
-    /// The first number that has not been read.
+    /// Sequence number or byte offset of the first unread record.
     #[prost(uint64, tag = "2")]
     pub(crate) next: u64,
 }
 
-/// Memory errors of all GPUs as they were read last, so that those of the time between two agents are told.
+/// The last ECC error counters of all GPUs. They are saved so that errors that occur while the
+/// agent is down are reported after a restart.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct KeptCounters {
-    /// The boot in which they were read.
+pub(crate) struct SavedCounters {
+    /// ID of the boot in which the counters were read.
     #[prost(string, tag = "1")]
     pub(crate) boot: String,
     #[prost(message, repeated, tag = "2")]
     pub(crate) gpus: Vec<GpuCounters>,
 }
 
-/// Memory errors of one GPU since its driver was loaded; none: the board does not tell.
+/// One GPU's ECC error counts since its driver was loaded. A count is `None` if the GPU does not
+/// report it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct GpuCounters {
     #[prost(string, tag = "1")]
@@ -67,7 +69,7 @@ pub(crate) struct GpuCounters {
     pub(crate) uncorrected: Option<u64>,
 }
 
-/// What the agent has learned from DCGM during one boot.
+/// The DCGM monitor's persistent state for one boot.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct DcgmState {
     #[prost(string, tag = "1")]
@@ -89,7 +91,7 @@ pub(crate) struct DcgmState {
     pub(crate) links_always_down: Vec<GpuItem>,
 }
 
-/// An NVLink or an XID of a GPU.
+/// Identifies an NVLink or an XID on a GPU.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub(crate) struct GpuItem {
     #[prost(int32, tag = "1")]

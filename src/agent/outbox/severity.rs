@@ -1,13 +1,13 @@
 use navarch_proto::api::{HealthEvent, HealthEventType};
 
-/// How bad an event is taken to be where not all can be kept; the policy, which judges events, is the group's. The
-/// table:
+/// An event's eviction priority when a buffer is full. It does not affect the group's health
+/// policy.
 ///
-/// | severity | events |
+/// | Severity | Events |
 /// |---|---|
-/// | worst | XIDs, uncorrectable memory errors, notices of the cloud |
-/// | bad | heat, power, NVLink, PCIe, driver and memory trouble |
-/// | mild | corrected memory errors, and what this agent does not know |
+/// | worst | XIDs, uncorrectable memory errors, cloud notices |
+/// | bad | Thermal, power, NVLink, PCIe, driver and memory faults |
+/// | mild | Corrected memory errors and unknown event types |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
     Mild,
@@ -16,8 +16,10 @@ pub(crate) enum Severity {
 }
 
 impl Severity {
-    /// Where the one stands that goes first where there is no room for all: the least severe, and of those the oldest.
-    pub(crate) fn first_to_go(oldest_first: impl Iterator<Item = (usize, Self)>) -> Option<usize> {
+    /// Returns the index of the event to evict first: the oldest of the least severe events.
+    pub(crate) fn first_to_evict(
+        oldest_first: impl Iterator<Item = (usize, Self)>,
+    ) -> Option<usize> {
         let first = oldest_first.min_by_key(|(index, severity)| (*severity, *index));
         first.map(|(index, _)| index)
     }

@@ -8,7 +8,7 @@ use tonic::Status;
 use super::agent_author;
 use crate::call::{Answer, Call, require_node_id};
 
-/// Records how a command ended. Repeating it is harmless.
+/// Records the result of a command. Idempotent.
 pub(crate) async fn ack_command(
     call: Call,
     request: AckCommandRequest,
@@ -25,15 +25,15 @@ pub(crate) async fn ack_command(
         node_id: request.node_id,
         command_id: request.command_id,
         result: request.result,
-        output: cut(request.output),
-        error: cut(request.error),
+        output: truncate_output(request.output),
+        error: truncate_output(request.error),
     };
     let committed = call.propose(Kind::AcknowledgeCommand(acknowledge), &author).await?;
     Ok(Answer { message: AckCommandResponse { acknowledged: true }, index: committed.index })
 }
 
-/// What is kept of an output; the rest must not enter the log.
-fn cut(mut text: String) -> String {
+/// Truncates command output to the maximum size that the log stores.
+fn truncate_output(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(MAX_OUTPUT_BYTES));
     text
 }

@@ -13,29 +13,30 @@ use tonic::Code;
 
 use super::*;
 
-/// A fleet of one node, `n`.
-struct World {
+/// A test fleet with a single node, `n`.
+struct TestFleet {
     store: FleetStore,
 }
 
-impl World {
+impl TestFleet {
     fn new(notifier: &str) -> Self {
         let (store, _) = TestGroup::new().leading(1);
-        let world = Self { store };
+        let fleet_under_test = Self { store };
         let r#type = notifier.to_owned();
         let settings = Settings {
             notifier: Some(NotifierSpec { r#type, ..NotifierSpec::default() }),
             ..Settings::default()
         };
         let spec = FleetSpec { settings: Some(settings), ..FleetSpec::default() };
-        world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec {
+        fleet_under_test.accept(Kind::ApplyFleetSpec(ApplyFleetSpec {
             spec: Some(spec),
             ..ApplyFleetSpec::default()
         }));
         let node_id = "n".to_owned();
         let request = Some(RegisterNodeRequest { node_id, ..RegisterNodeRequest::default() });
-        world.accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
-        world
+        fleet_under_test
+            .accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
+        fleet_under_test
     }
 
     fn accept(&self, kind: Kind) {
@@ -46,11 +47,12 @@ impl World {
         self.store.view().fleet.last_event_index()
     }
 
-    /// What a caller hears whose drain came after the event `since`: `open`, `stands`, or a refusal.
-    fn heard(&self, since: u64) -> String {
+    /// Returns the outcome of a drain requested after event `since`: `pending`, `accepted`, or the
+    /// error message.
+    fn outcome_since(&self, since: u64) -> String {
         match outcome(&self.store.view().fleet, "n", since) {
-            None => "open".to_owned(),
-            Some(Ok(())) => "stands".to_owned(),
+            None => "pending".to_owned(),
+            Some(Ok(())) => "accepted".to_owned(),
             Some(Err(status)) => {
                 assert_eq!(status.code(), Code::FailedPrecondition);
                 status.message().to_owned()
@@ -81,51 +83,48 @@ fn uncordon() -> Kind {
     Kind::UncordonNode(UncordonNode { node_id: "n".to_owned(), reason, ..UncordonNode::default() })
 }
 
-/// Without it a caller would hear success of a refused drain, or of somebody else's.
 #[tokio::test(flavor = "current_thread")]
-async fn the_notice_decides_what_the_caller_hears() {
+async fn drain_outcome_follows_the_workload_system_response() {
     let table: [(&[Kind], &str); 7] = [
-        (&[], "open"),
-        (&[accept()], "stands"),
+        (&[], "pending"),
+        (&[accept()], "accepted"),
         (&[refuse("job 7")], "job 7"),
         (&[refuse("job 7"), drain(), accept()], "job 7"),
-        (&[accept(), finish(), uncordon()], "stands"),
-        (&[finish()], "stands"),
-        (&[uncordon()], "the drain was taken back by operator: never mind"),
+        (&[accept(), finish(), uncordon()], "accepted"),
+        (&[finish()], "accepted"),
+        (&[uncordon()], "the drain was canceled by operator: never mind"),
     ];
     for (then, expected) in table {
-        let world = World::new("webhook");
-        // An older drain of the same node is another matter.
-        world.accept(drain());
-        world.accept(refuse("an older one"));
-        let since = world.newest();
-        world.accept(drain());
-        then.iter().for_each(|kind| world.accept(kind.clone()));
-        assert_eq!(world.heard(since), expected, "{then:?}");
+        let fleet_under_test = TestFleet::new("webhook");
+        // An earlier drain of the same node must not affect the outcome.
+        fleet_under_test.accept(drain());
+        fleet_under_test.accept(refuse("an older one"));
+        let since = fleet_under_test.newest();
+        fleet_under_test.accept(drain());
+        then.iter().for_each(|kind| fleet_under_test.accept(kind.clone()));
+        assert_eq!(fleet_under_test.outcome_since(since), expected, "{then:?}");
     }
 }
 
-/// Without it the answer to a drain would wait for a notice that nobody gives.
 #[tokio::test(flavor = "current_thread")]
-async fn where_nobody_is_told_nothing_is_waited_for() {
-    let world = World::new("noop");
-    let since = world.newest();
-    world.accept(drain());
-    assert_eq!(world.heard(since), "stands");
-    // A drain that the workload system knows of is not told again either.
-    let world = World::new("webhook");
-    world.accept(drain());
-    world.accept(accept());
-    let since = world.newest();
-    world.accept(drain());
-    assert_eq!(world.heard(since), "stands");
+async fn drain_returns_immediately_if_no_notification_is_needed() {
+    let fleet_under_test = TestFleet::new("noop");
+    let since = fleet_under_test.newest();
+    fleet_under_test.accept(drain());
+    assert_eq!(fleet_under_test.outcome_since(since), "accepted");
+    // A drain that the workload system already accepted needs no second notification.
+    let fleet_under_test = TestFleet::new("webhook");
+    fleet_under_test.accept(drain());
+    fleet_under_test.accept(accept());
+    let since = fleet_under_test.newest();
+    fleet_under_test.accept(drain());
+    assert_eq!(fleet_under_test.outcome_since(since), "accepted");
 }
 
-/// Without it a retry of a refused drain, whose first answer was lost, would hear of success.
 #[tokio::test(flavor = "current_thread")]
-async fn a_retry_hears_what_the_first_call_would_have() {
-    let world = World::new("webhook");
-    world.accept(drain());
-    world.accept(refuse("job 7"));
-    assert_eq!(world.heard(world.newest()), "job 7");
+async fn retry_of_a_refused_drain_returns_the_refusal() {
+    let fleet_under_test = TestFleet::new("webhook");
+    fleet_under_test.accept(drain());
+    fleet_under_test.accept(refuse("job 7"));
+    assert_eq!(fleet_under_test.outcome_since(fleet_under_test.newest()), "job 7");
 }

@@ -6,7 +6,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Reads one instance, by our id or by the provider's.
+/// Returns one instance, by its Navarch id or its provider's id.
 pub(crate) async fn get_instance(
     call: Call,
     request: GetInstanceRequest,
@@ -17,7 +17,7 @@ pub(crate) async fn get_instance(
     Ok(Answer { message: GetInstanceResponse { instance }, index: view.index })
 }
 
-/// The instance with an id, ours or its provider's, or the error that names it.
+/// Finds an instance by its Navarch id or its provider's id, or returns an error.
 pub(crate) fn require_instance<'a>(
     fleet: &'a FleetState,
     id: &str,
@@ -29,7 +29,8 @@ pub(crate) fn require_instance<'a>(
     }
     fleet.find_instance(id).ok_or_else(|| {
         Status::not_found(format!(
-            "no instance has the id {id:?}, ours or its provider's; `navarch instance list` shows them"
+            "no instance has the id or provider id {id:?}; `navarch instance list` shows all \
+             instances"
         ))
     })
 }

@@ -3,7 +3,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// Reads one node.
+/// Returns one node.
 pub(crate) async fn get_node(
     call: Call,
     request: GetNodeRequest,

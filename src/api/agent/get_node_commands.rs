@@ -7,7 +7,8 @@ use tonic::Status;
 use super::agent_author;
 use crate::call::{Answer, Call, require_node_id};
 
-/// The old poll: what is handed out counts as acknowledged, committed before the answer leaves.
+/// The legacy command poll. Returned commands count as acknowledged, which is committed before the
+/// response is sent.
 pub(crate) async fn get_node_commands(
     call: Call,
     request: GetNodeCommandsRequest,
@@ -15,8 +16,9 @@ pub(crate) async fn get_node_commands(
     require_node_id(&request.node_id)?;
     let view = call.api.store.view();
     let key = call.request_key("GetNodeCommands", &request);
-    // A retry asks the log even then: what the first attempt handed out must be answered again. One whose first attempt has no
-    // outcome does not: an agent's token must not fill the table of outcomes, which operators' calls need as well.
+    // A retry with a stored outcome must go through the log even if no command is open, so that it
+    // returns the same commands. Other empty polls skip the log, so that agents cannot fill the
+    // idempotency table, which operator calls also need.
     let none_open = view.fleet.commands_for_agent(&request.node_id).next().is_none();
     if none_open && !view.fleet.remembers(&key) {
         let message = GetNodeCommandsResponse { commands: Vec::new() };

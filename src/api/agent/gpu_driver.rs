@@ -1,5 +1,6 @@
-//! Judges the state of a node's GPU driver. A node that should have GPUs takes no work while the driver is not running, and returns to
-//! service when it runs. All of this happens before the log, so it works at every feature level.
+//! Evaluates the state of a node's GPU driver. A node that should have GPUs takes no work while the
+//! driver is down, and returns to service when the driver runs. The evaluation happens before
+//! proposing, so it works at every feature level.
 
 use navarch_fleet::{
     Drain, EARLIER_GPUS_LABEL, FleetState, GPU_DRIVER_CHECK, InstanceState, LogTime, Node,
@@ -11,7 +12,8 @@ use navarch_proto::{
 };
 use navarch_reports::driver_report::{DRIVER_GRACE, DriverReport};
 
-/// Keeps the earlier GPU count of a node that registers without GPUs, because the registration replaces its inventory.
+/// Keeps the earlier GPU count of a node that registers without GPUs, because the registration
+/// replaces its inventory.
 pub(super) fn keep_earlier_count(fleet: &FleetState, request: &mut RegisterNodeRequest) {
     let node = fleet.node(&request.node_id).filter(|node| !node.is_gone());
     let earlier = node.filter(|_| request.gpus.is_empty()).map_or(0, |node| node.last_known_gpus());
@@ -23,7 +25,8 @@ pub(super) fn keep_earlier_count(fleet: &FleetState, request: &mut RegisterNodeR
     }
 }
 
-/// Replaces the results of checks that found no driver with one `gpu-driver` result, if the node should have GPUs.
+/// Replaces the results of checks that found no driver with one `gpu-driver` result, if the node
+/// should have GPUs.
 pub(super) fn judge(
     fleet: &FleetState,
     node: &Node,
@@ -31,7 +34,8 @@ pub(super) fn judge(
     now: LogTime,
 ) {
     let Some(DriverReport::Down(down)) = results.iter().find_map(DriverReport::of) else { return };
-    // The provider's count does not apply without the library: a container may have been given no GPUs.
+    // The provider's count does not apply without the library: a container may have been given no
+    // GPUs.
     let by_group =
         if down.is_installed { fleet.expected_gpus(node) } else { node.last_known_gpus() };
     let expected = if down.expected_gpus > 0 { down.expected_gpus } else { by_group as usize };
@@ -40,7 +44,7 @@ pub(super) fn judge(
     }
     results.retain(|result| DriverReport::of(result).is_none());
     if grace_ends(node).is_some_and(|end| now < end) {
-        // A report without results neither counts towards a repair nor resets the count.
+        // A report without results neither counts toward a repair nor resets the count.
         results.retain(|result| result.status() == HealthStatus::Unhealthy);
         return;
     }
@@ -54,7 +58,8 @@ pub(super) fn judge(
     results.insert(0, result);
 }
 
-/// Returns when further reports of a failed driver begin to count; none unless the driver is the node's only fault.
+/// Returns the time from which further reports of a failed driver count, or `None` unless the
+/// driver is the node's only fault.
 pub(crate) fn grace_ends(node: &Node) -> Option<LogTime> {
     let since = node.health.latched_at.filter(|_| node.health.is_only_gpu_driver())?;
     Some(since.plus_ms(DRIVER_GRACE.as_secs() * 1_000))
@@ -68,13 +73,14 @@ pub(super) fn recovery(
 ) -> Option<UncordonNode> {
     let node = fleet.node(node_id).filter(|node| node.health.is_only_gpu_driver())?;
     let runs = results.iter().find_map(DriverReport::of) == Some(DriverReport::Running);
-    // The proposal would also end a preflight, and a drain that has another reason.
+    // Uncordoning would also cancel a pending preflight check or an unrelated drain, so those
+    // states are excluded.
     let is_free = match node.administrative {
         SchedulingState::Active | SchedulingState::Cordoned => !node.awaits_preflight,
         SchedulingState::Draining(Drain { for_verdict, .. }) => for_verdict,
         SchedulingState::Terminated => false,
     };
-    // A provider stops a machine that was reported to it, whatever happens since.
+    // Once a machine has been reported for host repair, the provider stops it even if it recovers.
     let stays = fleet.instance_of(node).is_none_or(|one| one.state == InstanceState::Running)
         && !fleet.open_commands_of(node_id).any(|command| command.is_host_repair());
     (runs && node.gpu_count > 0 && is_free && stays).then(|| UncordonNode {

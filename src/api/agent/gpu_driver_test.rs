@@ -46,7 +46,7 @@ fn results(report: &DriverReport) -> Vec<HealthCheckResult> {
     vec![HealthCheckResult { status, details: report.details(), ..HealthCheckResult::default() }]
 }
 
-/// Returns what a report of a failed driver comes to, `later_ms` from now.
+/// Evaluates a failed-driver report `later_ms` from now and returns the resulting check results.
 fn judged(store: &FleetStore, is_booting: bool, later_ms: u64) -> Vec<(HealthStatus, String)> {
     let reason = "no driver".to_owned();
     let down = DriverDown { reason, is_installed: true, is_booting, expected_gpus: 0 };
@@ -71,7 +71,7 @@ async fn failed_driver_is_unhealthy_only_on_a_node_that_had_gpus() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn further_reports_count_only_after_the_grace_period() {
+async fn failed_driver_reports_count_only_after_the_grace_period() {
     let group = TestGroup::new();
     let (store, _) = group.leading(1);
     register(&store, 8);

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::agent_author;
 use crate::call::{Answer, Call, register_after, require_node_id};
 
-/// Remembers that the node is alive. Nothing enters the log, unless the node was lost.
+/// Records a node's heartbeat in memory. Writes to the log only if the node was marked as lost.
 pub(crate) async fn heartbeat(
     call: Call,
     request: HeartbeatRequest,
@@ -18,9 +18,10 @@ pub(crate) async fn heartbeat(
     require_node_id(&request.node_id)?;
     let view = call.api.store.view();
     let Some(node) = view.fleet.node(&request.node_id) else {
-        // New agents register when they are told so; those that never do should be seen.
+        // Current agents register in response to this error. Older agents never do, so adopt mode
+        // tracks them for the status.
         if view.fleet.adoption().is_some() {
-            call.api.liveness.beat_unknown(&request.node_id);
+            call.api.liveness.record_unregistered(&request.node_id);
         }
         let rate = view.fleet.settings().max_registrations_per_second;
         let wait = call.api.register_pace.turn(&request.node_id, call.api.clock().now(), rate);
@@ -32,9 +33,9 @@ pub(crate) async fn heartbeat(
     };
     let hint_ms = interval_hint_ms(view.fleet.settings(), view.fleet.node_count());
     let sender = (node.number, call.context.knows_one_replica);
-    call.api.liveness.beat_from(sender, now_ms, request.metrics.as_ref(), hint_ms);
+    call.api.liveness.record_heartbeat_from(sender, now_ms, request.metrics.as_ref(), hint_ms);
     if let Some(metrics) = &request.metrics {
-        call.api.gpu_figures.note(node.number, now_ms, metrics);
+        call.api.gpu_metrics_cache.note(node.number, now_ms, metrics);
     }
     let mut index = view.index;
     if node.is_lost() {

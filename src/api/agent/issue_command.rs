@@ -10,12 +10,12 @@ use tonic::{Code, Status};
 use super::drain_outcome::DrainOutcome;
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// How long a drain may take unless the caller says otherwise: one hour.
+/// The default drain deadline: one hour.
 const DRAIN_DEADLINE_MS: u64 = 3_600_000;
 
-/// Orders something of a node. Cordon, drain and uncordon are carried out by the state machine at once;
-/// the other types wait for the agent. The answer to a drain waits until the workload system took notice, and
-/// is its refusal where it refuses.
+/// Issues a command to a node. The state machine applies cordon, drain and uncordon immediately,
+/// and queues other types for the agent. A drain waits for the workload system's response and fails
+/// if it refuses.
 pub(crate) async fn issue_command(
     call: Call,
     request: IssueCommandRequest,
@@ -90,7 +90,8 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
     })
 }
 
-/// The parameter `deadline` as a LogTime: `1h` from now; `0` is none.
+/// Converts the `deadline` parameter, a duration such as `1h`, to a log time. `0` means no
+/// deadline.
 fn deadline_ms(parameters: &BTreeMap<String, String>, now_ms: u64) -> Result<Option<u64>, Status> {
     let Some(text) = parameters.get("deadline") else { return Ok(None) };
     let limit = navarch_config::parse_duration(text)
@@ -112,9 +113,8 @@ mod tests {
         }
     }
 
-    /// Without it a drain without a deadline would wait for ever, and one with `0` would not.
     #[test]
-    fn drains_have_a_deadline_unless_told_otherwise() {
+    fn drain_deadline_defaults_to_one_hour_and_zero_disables_it() {
         let table = [(None, 1_000 + 3_600_000), (Some("2m"), 1_000 + 120_000), (Some("0"), 0)];
         for (deadline, expected) in table {
             let kind = proposal(request(2, deadline), String::new(), 1_000).unwrap();
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_clears_the_verdict_unless_asked_to_keep_it() {
+    fn uncordon_clears_the_verdict_unless_keep_verdict_is_set() {
         let keeps = |request| match proposal(request, String::new(), 0).unwrap() {
             Kind::UncordonNode(uncordon) => uncordon.keep_verdict,
             kind => panic!("{kind:?}"),
@@ -135,9 +135,8 @@ mod tests {
         assert!(keeps(uncordon));
     }
 
-    /// Without it a type of a newer client would be taken for another one.
     #[test]
-    fn unknown_types_are_refused() {
+    fn unknown_command_type_or_invalid_deadline_is_rejected() {
         for command_type in [0, 6, -1] {
             let error = proposal(request(command_type, None), String::new(), 0).unwrap_err();
             assert_eq!(error.code(), tonic::Code::InvalidArgument);

@@ -7,7 +7,7 @@ use crate::{
     paging::{known_enum, page},
 };
 
-/// Lists instances, ordered by id.
+/// Lists instances, sorted by id.
 pub(crate) async fn list_instances(
     call: Call,
     request: ListInstancesRequest,

@@ -7,7 +7,7 @@ use crate::{
     paging::{known_enum, page},
 };
 
-/// Lists nodes, ordered by id.
+/// Lists nodes, sorted by id.
 pub(crate) async fn list_nodes(
     call: Call,
     request: ListNodesRequest,
@@ -31,11 +31,12 @@ fn matches(node: &Node, request: &ListNodesRequest, status: NodeStatus) -> bool 
         && equal(&request.region, &node.region)
         && equal(&request.pool, node.pool.as_ref().map_or("", |pool| pool.as_str()))
         && (status == NodeStatus::Unknown || status == node.status())
-        && (request.labels.is_empty() || carries(node, request))
+        && (request.labels.is_empty() || has_labels(node, request))
 }
 
-/// Labels are kept encoded, so they are looked at last.
-fn carries(node: &Node, request: &ListNodesRequest) -> bool {
+/// Returns whether the node has all requested labels. Labels are stored encoded, so this filter
+/// runs last.
+fn has_labels(node: &Node, request: &ListNodesRequest) -> bool {
     let labels = node.inventory().metadata.unwrap_or_default().labels;
     request.labels.iter().all(|(key, value)| labels.get(key) == Some(value))
 }

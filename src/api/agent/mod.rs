@@ -1,8 +1,8 @@
-//! `navarch.ControlPlaneService`: what agents and the original's command line call.
+//! Handlers for `navarch.ControlPlaneService`, which agents and the Go implementation's CLI call.
 
 mod ack_command;
-mod another_machine;
 mod drain_outcome;
+mod duplicate_node;
 mod get_instance;
 mod get_node;
 mod get_node_commands;
@@ -31,7 +31,7 @@ pub(super) use self::{
     report_health::report_health,
 };
 
-/// Who a node call is journalled as.
+/// Returns the author under which an agent's call appears in the event log.
 pub(super) fn agent_author(node_id: &str) -> navarch_store::Author {
     navarch_store::Author::caller(format!("agent:{node_id}"))
 }

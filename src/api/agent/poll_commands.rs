@@ -7,26 +7,29 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// Longest wait for work.
+/// The maximum duration of a long poll.
 const LONGEST_WAIT: Duration = Duration::from_secs(30);
-/// An empty answer leaves this long before the caller stops waiting, or a tenth of its time.
+/// An empty response is sent this long before the caller's deadline. Capped at a tenth of the
+/// remaining time.
 const MARGIN: Duration = Duration::from_millis(500);
 
-/// Delivers what is not yet acknowledged, waiting for work until shortly before the caller's deadline.
+/// Returns the node's unacknowledged commands. If there are none, waits for one until shortly
+/// before the caller's deadline.
 pub(crate) async fn poll_commands(
     call: Call,
     request: PollCommandsRequest,
 ) -> Result<Answer<PollCommandsResponse>, Status> {
     require_node_id(&request.node_id)?;
     let clock = call.api.clock().clone();
-    let patience = call.context.deadline.since(clock.now());
-    let patience = patience.saturating_sub(MARGIN.min(patience / 10)).min(LONGEST_WAIT);
-    let until = clock.now() + patience;
-    // This replica may be behind: it must not deny a node, or a command, that was acknowledged elsewhere.
+    let timeout = call.context.deadline.since(clock.now());
+    let timeout = timeout.saturating_sub(MARGIN.min(timeout / 10)).min(LONGEST_WAIT);
+    let until = clock.now() + timeout;
+    // This replica may lag, so it catches up first. Otherwise it could miss a node or command that
+    // another replica has confirmed.
     call.view().await?;
     let waiter = call.api.waiters.enter(&request.node_id);
     loop {
-        // Registered before the look, so that no command falls in between.
+        // The wakeup is enabled before checking for commands, so that no command is missed.
         let mut woken = std::pin::pin!(waiter.woken());
         woken.as_mut().enable();
         let view = call.api.store.view();

@@ -6,13 +6,13 @@ use navarch_proto::{
 use navarch_store::liveness::interval_hint_ms;
 use tonic::Status;
 
-use super::{agent_author, another_machine, gpu_driver};
+use super::{agent_author, duplicate_node, gpu_driver};
 use crate::{
     auth::{join_proof, principal::Principal},
     call::{Answer, Call, require_node_id},
 };
 
-/// Creates or refreshes a node's record and tells the agent how to behave.
+/// Creates or updates a node's record and returns the agent's configuration.
 pub(crate) async fn register_node(
     call: Call,
     mut request: RegisterNodeRequest,
@@ -20,24 +20,25 @@ pub(crate) async fn register_node(
     require_node_id(&request.node_id)?;
     let (fleet, liveness) = (call.api.store.view().fleet, &call.api.liveness);
     let now_ms = call.api.store.log_time_ms();
-    if let Some(reason) = another_machine::refusal((&fleet, liveness), &request, now_ms) {
+    if let Some(reason) = duplicate_node::refusal((&fleet, liveness), &request, now_ms) {
         liveness.note_duplicate(&request.node_id, now_ms);
         return Err(Status::already_exists(reason));
     }
     if let Some(order) = call.context.principal.order() {
-        join_proof::name(&fleet, order, &mut request);
+        join_proof::apply_instance_identity(&fleet, order, &mut request);
         if request.secret_hash.is_empty() {
             return Err(Status::invalid_argument(
-                "the proof that a machine was bought admits once: start its agent with --state-dir, so that it has a secret of its own",
+                "a launch credential is valid for only one registration: start the agent with \
+                 --state-dir so that it can store a node secret",
             ));
         }
     }
-    let secret_accepted = may_bring_secret(&call, &fleet, &request)?;
+    let secret_accepted = accepts_secret(&call, &fleet, &request)?;
     if !secret_accepted {
         request.secret_hash.clear();
     }
     if let Some(metadata) = request.metadata.as_mut().filter(|_| fleet.level() == 0) {
-        // Replicas of the first release would drop it from the log.
+        // Replicas of the first release would drop the boot id from the log entry.
         metadata.boot_id.clear();
     }
     let author = agent_author(&request.node_id);
@@ -51,7 +52,7 @@ pub(crate) async fn register_node(
         request: Some(request),
         request_id: call.context.request_id.to_string(),
     };
-    // A view that is held makes the state machine copy what it changes.
+    // Holding a view during the proposal would force the state machine to copy the data it changes.
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
@@ -66,7 +67,7 @@ pub(crate) async fn register_node(
     Ok(Answer { message, index: committed.index })
 }
 
-/// A node that was let into a pool by a token for it does not go to another one by itself.
+/// Prevents a node that joined a pool with a pool-scoped token from moving itself to another pool.
 fn require_same_pool(
     call: &Call,
     fleet: &FleetState,
@@ -84,16 +85,19 @@ fn require_same_pool(
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "node {0} joined pool {pool} with a token for it, and cannot go to {named}: `navarch node forget {0}`, then let it join with \
-         another token",
+        "node {0} joined pool {pool} with a token for that pool, and cannot move to {named}: run \
+         `navarch node forget {0}`, then join with another token",
         node.id
     )))
 }
 
-/// Whether the node is to be spoken for with the secret whose hash came along. Whoever admits everything could speak for it as
-/// well, so agents with that token, or in a group without any, go on as they are. A node that is heard from cannot be taken over by
-/// the token that all agents share; one that is silent may have lost its disk.
-fn may_bring_secret(
+/// Returns whether the secret hash in the request becomes the node's credential. Agents that use an
+/// operator token, or run without authentication, get no secret because they already have full
+/// access.
+///
+/// The shared agent token cannot take over a node that is sending heartbeats. It can take over a
+/// silent node, which may have lost its disk.
+fn accepts_secret(
     call: &Call,
     fleet: &FleetState,
     request: &RegisterNodeRequest,
@@ -105,11 +109,11 @@ fn may_bring_secret(
             && !node.secrets().any(|hash| hash.as_slice() == &*request.secret_hash)
     });
     if let (Principal::Agent | Principal::Machine(_), Some(node)) = (principal, other)
-        && call.api.liveness.is_heard(fleet.settings(), node.number, call.api.store.log_time_ms())
+        && call.api.liveness.is_live(fleet.settings(), node.number, call.api.store.log_time_ms())
     {
         return Err(Status::already_exists(format!(
-            "node {0} is heard from, and has a secret of its own that this agent does not know; if its disk is new: \
-             `navarch node reset {0}`",
+            "node {0} is still sending heartbeats and has a secret that this agent does not \
+             know; if its disk was replaced, run `navarch node reset {0}`",
             node.id
         )));
     }
@@ -117,7 +121,8 @@ fn may_bring_secret(
     Ok(is_agent && fleet.level() > 0 && !request.secret_hash.is_empty())
 }
 
-/// Seconds round up and are never below 1: the original agent panics on 0.
+/// Builds the agent's configuration. Intervals round up to at least 1 second, because the Go agent
+/// panics on 0.
 fn node_config(settings: &Settings, nodes: usize) -> NodeConfig {
     let seconds = |ms: u64| i32::try_from(ms.div_ceil(1_000).max(1)).unwrap_or(i32::MAX);
     NodeConfig {
@@ -132,9 +137,8 @@ fn node_config(settings: &Settings, nodes: usize) -> NodeConfig {
 mod tests {
     use super::*;
 
-    /// Without it a sub-second interval would reach the original agent as 0, and it would panic.
     #[test]
-    fn seconds_round_up_and_never_reach_zero() {
+    fn agent_intervals_round_up_to_at_least_one_second() {
         for (ms, seconds) in [(0, 1), (1, 1), (1_000, 1), (1_001, 2), (60_000, 60)] {
             let settings = Settings {
                 health_check_interval_ms: ms,

@@ -10,7 +10,8 @@ use crate::{
     call::{Answer, Call, require_node_id},
 };
 
-/// Gives the node another secret, if it speaks for itself. Repeating it is harmless.
+/// Rotates a node's secret. The caller must authenticate with the node's current secret.
+/// Idempotent.
 pub(crate) async fn renew_node(
     call: Call,
     request: RenewNodeRequest,
@@ -18,7 +19,7 @@ pub(crate) async fn renew_node(
     require_node_id(&request.node_id)?;
     if !matches!(call.context.principal, Principal::Node(_)) {
         return Err(Status::permission_denied(format!(
-            "{} speaks with no secret of node {}; it registers with the hash of one first",
+            "{} did not authenticate with a secret of node {}; register with a secret hash first",
             call.context.principal.name(),
             request.node_id
         )));

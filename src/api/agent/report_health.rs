@@ -13,11 +13,11 @@ use crate::{
     errors,
 };
 
-/// How often a report is judged again because policy, node or history moved under it: of reports of one node at once, each
-/// is judged after those that came before it.
-const JUDGEMENTS: u32 = 8;
+/// The maximum number of times a report is evaluated. Evaluation is repeated if the policy, node or
+/// history changed before the commit, which serializes concurrent reports of one node.
+const MAX_EVALUATIONS: u32 = 8;
 
-/// Judges a report before the log, and logs the verdict.
+/// Evaluates a health report against the policy, then proposes the resulting verdict.
 pub(crate) async fn report_health(
     call: Call,
     mut request: ReportHealthRequest,
@@ -26,7 +26,7 @@ pub(crate) async fn report_health(
     let author = agent_author(&request.node_id);
     judge_driver(&call, &mut request);
     let mut last = None;
-    for _ in 0..JUDGEMENTS {
+    for _ in 0..MAX_EVALUATIONS {
         let (verdict, proposal) = judge(&call, &request).await?;
         let proposed =
             call.api.store.propose(Kind::RecordVerdict(proposal), &author, call.context.deadline);
@@ -42,7 +42,10 @@ pub(crate) async fn report_health(
             Err(error) => return Err(errors::from_propose(&error)),
         }
     }
-    Err(last.map_or_else(|| Status::internal("not judged"), |error| errors::from_propose(&error)))
+    Err(last.map_or_else(
+        || Status::internal("the health report was not evaluated"),
+        |error| errors::from_propose(&error),
+    ))
 }
 
 fn judge_driver(call: &Call, request: &mut ReportHealthRequest) {
@@ -53,7 +56,8 @@ fn judge_driver(call: &Call, request: &mut ReportHealthRequest) {
     }
 }
 
-/// Returns a node to service whose GPU driver runs again. If that fails, the next report tries again.
+/// Returns a node to service if its GPU driver is running again. A failure is retried on the next
+/// report.
 async fn recover(call: &Call, request: &ReportHealthRequest) -> Option<Committed> {
     let store = &call.api.store;
     let uncordon = gpu_driver::recovery(&store.view().fleet, &request.node_id, &request.results)?;
@@ -74,8 +78,8 @@ async fn judge(
     let Some(node) = fleet.node(&request.node_id) else {
         return Err(unknown_node(&request.node_id));
     };
-    let came = (LogTime::from_ms(store.log_time_ms()), &*call.context.request_id);
-    let judged = call.api.health_evaluator.judge(&fleet, request, came).await;
+    let received = (LogTime::from_ms(store.log_time_ms()), &*call.context.request_id);
+    let judged = call.api.health_evaluator.judge(&fleet, request, received).await;
     let verdict = judged.map_err(|error| Status::invalid_argument(error.to_string()))?;
     for failure in &verdict.failures {
         tracing::warn!(

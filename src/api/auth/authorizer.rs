@@ -2,7 +2,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header, request::Parts, uri::Authority};
-use navarch_connect::{Gate, listener::ClientAddress};
+use navarch_connect::{CallAuthorizer, listener::ClientAddress};
 use navarch_fleet::{FleetState, LogTime, role_word};
 use navarch_provider::join_key::{JoinKey, PROOF_PREFIX};
 use secrecy::{ExposeSecret as _, SecretString};
@@ -13,47 +13,48 @@ use super::principal::{NODE_PREFIX, Principal, TOKEN_PREFIX};
 use crate::{
     call::{Api, CallContext, Consistency},
     dispatch::routes,
-    other_replicas::OwnNames,
+    other_replicas::ReplicaAddresses,
 };
 
-/// A call without a deadline of its own gets this one.
+/// The timeout for calls that set no deadline.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longest request id that is taken, in bytes.
+/// The maximum length of a request id, in bytes.
 const LONGEST_REQUEST_ID: usize = 128;
 const REQUEST_ID: &str = "navarch-request-id";
 const CONSISTENCY: &str = "navarch-consistency";
 
-/// The secrets that admit callers.
+/// The shared bearer tokens that authenticate callers.
 #[derive(Clone, Debug, Default)]
 pub struct Tokens {
-    /// Admits everything; absent: everybody is an operator.
+    /// The operator token, which may call every method. If absent, every caller is an operator.
     pub operator: Option<SecretString>,
-    /// Admits the node calls only.
+    /// The agent token, which may call only the node methods.
     pub agent: Option<SecretString>,
 }
 
-/// Admits calls by their heads: token, then what the token may call; then notes deadline, request id and
-/// consistency for whoever carries the call out.
-pub struct TokenGate {
+/// Authenticates and authorizes calls from their headers, then records the deadline, request id and
+/// consistency level for the handler.
+pub struct TokenAuthorizer {
     pub(crate) tokens: Tokens,
-    /// Those before the last change, which admit as well.
+    /// The shared tokens from before the last rotation, which are still accepted.
     pub(crate) old: Tokens,
-    /// Of whoever can read the data directory, and this replica's name.
+    /// The local admin token from the data directory, and this replica's name.
     pub(crate) local: Option<(SecretString, String)>,
-    /// By which machines prove that they were bought for this group.
+    /// Verifies the launch credentials of instances that this group launched.
     join_key: Option<JoinKey>,
     pub(crate) api: Arc<Api>,
-    own_names: OwnNames,
-    /// Nobody is admitted without a token.
+    replica_addresses: ReplicaAddresses,
+    /// Whether every call must present a token.
     required: bool,
-    /// Hosts by which a browser may call without one.
+    /// Host names that a browser may use when authentication is disabled.
     site_names: Vec<String>,
-    /// Under which sessions of browsers are made where the group has no key of its own: they end with this process.
-    own_key: [u8; 32],
+    /// The key for browser sessions if the group has no join key. Such sessions expire when this
+    /// process exits.
+    fallback_session_key: [u8; 32],
 }
 
-impl TokenGate {
-    /// A gate that admits bearers of `tokens`.
+impl TokenAuthorizer {
+    /// Creates an authorizer that accepts `tokens`.
     pub fn new(api: Arc<Api>, tokens: Tokens) -> Self {
         Self {
             tokens,
@@ -61,70 +62,73 @@ impl TokenGate {
             local: None,
             join_key: None,
             api,
-            own_names: OwnNames::default(),
+            replica_addresses: ReplicaAddresses::default(),
             required: false,
             site_names: Vec::new(),
-            own_key: rand::random(),
+            fallback_session_key: rand::random(),
         }
     }
 
-    /// The same, which admits nobody without a token, if `required` says so.
+    /// Sets whether calls without a token are rejected.
     #[must_use]
     pub fn requiring_tokens(self, required: bool) -> Self {
         Self { required, ..self }
     }
 
-    /// With the addresses by whose hosts browsers may call without a token.
+    /// Sets the addresses whose host names a browser may use when authentication is disabled.
     #[must_use]
-    pub fn called(self, addresses: &[&str]) -> Self {
+    pub fn with_browser_hosts(self, addresses: &[&str]) -> Self {
         let hosts = addresses.iter().filter_map(|address| host_of(address));
         Self { site_names: hosts.collect(), ..self }
     }
 
-    /// Whether whoever reaches the port is an admin.
+    /// Returns whether authentication is disabled, which makes every caller an admin.
     pub fn is_open(&self) -> bool {
         self.tokens.operator.is_none() && !self.required
     }
 
-    /// The same, which admits bearers of `old` as well: a change of the tokens then refuses nobody.
+    /// Also accepts the tokens in `old`, so that rotating the shared tokens locks no client out.
     #[must_use]
-    pub fn admitting_also(self, old: Tokens) -> Self {
+    pub fn with_old_tokens(self, old: Tokens) -> Self {
         Self { old, ..self }
     }
 
-    /// The same, which admits the bearer of `secret` to everything, as whoever can read the directory of `replica`.
+    /// Accepts `secret` as the local admin token of `replica`, with full access.
     #[must_use]
     pub fn with_local_admin(self, secret: SecretString, replica: String) -> Self {
         Self { local: Some((secret, replica)), ..self }
     }
 
-    /// The same, which admits machines that `key` proves to be bought.
+    /// Accepts launch credentials that were derived from `key`.
     #[must_use]
     #[doc(hidden)]
     pub fn with_join_key(self, key: Option<JoinKey>) -> Self {
         Self { join_key: key, ..self }
     }
 
-    /// Under what sessions of browsers are made: the same on all replicas that share `cluster.join_key`.
+    /// Returns the key for browser sessions. Replicas that share `cluster.join_key` have the same
+    /// key.
     pub(crate) fn session_key(&self) -> [u8; 32] {
-        self.join_key.as_ref().map_or(self.own_key, JoinKey::session_key)
+        self.join_key.as_ref().map_or(self.fallback_session_key, JoinKey::session_key)
     }
 
-    /// With the names that lead to this replica alone: an agent that knows no other one is told of in the status.
+    /// Sets the addresses that are unique to this replica, so that the status can warn about agents
+    /// that know no other replica.
     #[must_use]
-    pub fn named(self, own_names: OwnNames) -> Self {
-        Self { own_names, ..self }
+    pub fn with_replica_addresses(self, replica_addresses: ReplicaAddresses) -> Self {
+        Self { replica_addresses, ..self }
     }
 
     fn context(&self, headers: &HeaderMap, principal: Principal) -> Result<CallContext, Status> {
-        // Connect clients have a header of their own for it: `dispatcher` reads the gRPC form that both end in.
+        // `dispatcher` applies the caller's timeout later, from the gRPC header that Connect's
+        // timeout header is also converted to.
         let deadline = self.api.clock().now() + DEFAULT_TIMEOUT;
         let given = headers.get(REQUEST_ID);
         let request_id = match given {
             Some(value) => accept_request_id(value)?,
             None => self.api.new_id().into(),
         };
-        // A client that names its request may have sent it before, here or elsewhere.
+        // A client that supplies a request id may have sent the request before, to any replica.
         let may_be_retry = given.is_some();
         let consistency = match headers.get(CONSISTENCY).map(HeaderValue::as_bytes) {
             None | Some(b"linearizable") => Consistency::Linearizable,
@@ -148,7 +152,7 @@ impl TokenGate {
     }
 }
 
-impl Gate for TokenGate {
+impl CallAuthorizer for TokenAuthorizer {
     fn admit(&self, parts: &mut Parts) -> Result<(), Status> {
         let admitted = self.admit_call(parts);
         if let Err(status) = &admitted {
@@ -168,21 +172,21 @@ impl Gate for TokenGate {
     }
 }
 
-impl TokenGate {
+impl TokenAuthorizer {
     fn admit_call(&self, parts: &mut Parts) -> Result<(), Status> {
         let path = parts.uri.path();
-        // Reflection and health are not in the table: any token admits them.
+        // Reflection and health are not in the method table and accept any valid token.
         if routes::find(path).is_none() {
             return self.principal(&parts.headers).map(drop);
         }
         let mut context = self.admit_headers(path, &parts.headers)?;
-        context.knows_one_replica = self.own_names.are_all_that(parts);
+        context.knows_one_replica = self.replica_addresses.is_only_known_replica(parts);
         context.origin = parts.extensions.get::<ClientAddress>().map(|address| address.0);
         parts.extensions.insert(context);
         Ok(())
     }
 
-    /// Admits a call of the method at `path`, however it came in.
+    /// Authenticates and authorizes a call to the method at `path`, over any transport.
     pub(crate) fn admit_headers(
         &self,
         path: &str,
@@ -192,7 +196,8 @@ impl TokenGate {
         if !routes::find(path).is_some_and(|route| route.admits(&principal)) {
             return Err(Status::permission_denied(match principal.role() {
                 Some(role) => format!(
-                    "{} is {}, which does not admit {path}; an admin can give you another role",
+                    "{} has the role {}, which may not call {path}; ask an admin for a different \
+                     role",
                     principal.name(),
                     role_word(role)
                 ),
@@ -204,7 +209,7 @@ impl TokenGate {
         self.context(headers, principal)
     }
 
-    /// Whoever the bearer token names.
+    /// Returns the principal that the bearer token authenticates.
     pub(crate) fn principal(&self, headers: &HeaderMap) -> Result<Principal, Status> {
         let presented = headers.get(header::AUTHORIZATION).and_then(bearer);
         if let Some(shared) = presented.and_then(|token| self.shared(token)) {
@@ -220,7 +225,7 @@ impl TokenGate {
         let Some(named) = named.filter(|token| token.starts_with(TOKEN_PREFIX)) else {
             if self.required && self.tokens.operator.is_none() {
                 return Err(Status::unauthenticated(
-                    "this replica answers nobody without a token of its group; set NAVARCH_TOKEN_FILE, or send \
+                    "this replica requires a token of its group; set NAVARCH_TOKEN_FILE, or send \
                      `authorization: Bearer <token>`",
                 ));
             }
@@ -238,7 +243,9 @@ impl TokenGate {
         self.look_up(|fleet| Principal::named(named, fleet, now))
     }
 
-    /// A replica with no state, or with old state, cannot tell a wrong secret from a new one. Its caller must try another replica.
+    /// Looks up a principal in the fleet state. A replica with empty or stale state cannot
+    /// distinguish a wrong secret from a new one, so it returns `unavailable` and the caller tries
+    /// another replica.
     fn look_up(
         &self,
         find: impl FnOnce(&FleetState) -> Result<Principal, Status>,
@@ -255,9 +262,9 @@ impl TokenGate {
         })
     }
 
-    /// A page of a stranger can have its own name point here, and then call from the browser of whoever looks at it as if it were
-    /// ours. So browsers, which say that they are, may call by an address, as `localhost`, and by names that we have. Over HTTP/2, which
-    /// has no `Host`, they check a certificate.
+    /// Protects against DNS rebinding, in which a malicious site points its host name at this
+    /// replica. Browsers may use only an IP address, `localhost` or a configured name. HTTP/2
+    /// requests have no `Host` header, but browsers then verify the certificate.
     pub(crate) fn check_site(&self, headers: &HeaderMap) -> Result<(), Status> {
         let agent = headers.get(header::USER_AGENT).map(HeaderValue::as_bytes).unwrap_or_default();
         let is_browser = headers.contains_key(header::ORIGIN) || agent.starts_with(b"Mozilla/");
@@ -268,12 +275,13 @@ impl TokenGate {
             return Ok(());
         }
         Err(Status::permission_denied(format!(
-            "a browser calls this replica as {host:?}, which is no name of its own, and no token is set; call it by its address, \
-             set server.external_address, or set a token"
+            "a browser used the unknown host name {host:?} and no token is set; use the \
+             replica's IP address, set server.external_address, or set a token"
         )))
     }
 
-    /// The answer to a refusal of this gate on a plain HTTP route. An unknown token is counted and delayed, as in a call.
+    /// Builds the error response for a rejected request on a plain HTTP route. An unknown token is
+    /// counted and delayed, as for an RPC.
     pub(crate) async fn refuse(&self, parts: &Parts, status: Status) -> Response {
         self.note_refusal(parts, &status);
         self.api.clock().sleep(self.delay(parts, &status)).await;
@@ -287,12 +295,12 @@ impl TokenGate {
         }
     }
 
-    /// Admits whoever has any token of this group.
+    /// Accepts any valid token of this group.
     pub(crate) fn admit_any(&self, headers: &HeaderMap) -> Result<(), Status> {
         self.principal(headers).map(drop)
     }
 
-    /// Admits whoever may read all of the fleet.
+    /// Accepts only callers that may read the whole fleet.
     pub(crate) fn admit_reader(&self, headers: &HeaderMap) -> Result<(), Status> {
         let principal = self.principal(headers)?;
         match principal.role() {
@@ -304,7 +312,8 @@ impl TokenGate {
         }
     }
 
-    /// Whoever has a token that all operators, or all agents, share.
+    /// Returns the principal for the shared operator token or the shared agent token, if
+    /// `presented` is one of them.
     fn shared(&self, presented: &[u8]) -> Option<Principal> {
         let is = |secret: &Option<SecretString>| {
             secret.as_ref().is_some_and(|secret| same(secret, presented))
@@ -333,17 +342,18 @@ impl Tokens {
             return Ok(Principal::Agent);
         }
         Err(Status::unauthenticated(
-            "the bearer token is not this cluster's; check NAVARCH_AUTH_TOKEN",
+            "the bearer token is not valid for this cluster; check NAVARCH_AUTH_TOKEN",
         ))
     }
 }
 
-/// The gate answers `unavailable` only to a token that a replica with old state does not know.
+/// Returns whether a rejection was caused by an unknown token. This includes `unavailable`, which a
+/// replica with stale state returns for such a token.
 fn is_unknown_token(refusal: &Status) -> bool {
     matches!(refusal.code(), Code::Unauthenticated | Code::Unavailable)
 }
 
-/// Of `host:port` or a URL, in lower case.
+/// Returns the lowercase host of a `host:port` address or a URL.
 fn host_of(address: &str) -> Option<String> {
     let address = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority: Authority = address.trim_end_matches('/').parse().ok()?;

@@ -6,9 +6,8 @@ fn headers(token: &str) -> HeaderMap {
     headers
 }
 
-/// Without it a wrong token, or an agent's, could change the fleet.
 #[test]
-fn tokens_admit_whom_they_name() {
+fn shared_tokens_authenticate_their_principals() {
     let tokens = Tokens { operator: Some("root".into()), agent: Some("node".into()) };
     let principals = [
         ("Bearer root", Some(Principal::Operator)),
@@ -26,9 +25,8 @@ fn tokens_admit_whom_they_name() {
     assert_eq!(Tokens::default().admit(&HeaderMap::new()).ok(), Some(Principal::Operator));
 }
 
-/// Without it a browser would be refused under a replica's own name.
 #[test]
-fn hosts_are_read_from_addresses() {
+fn host_is_parsed_from_address_or_url() {
     for (address, host) in [
         ("https://R1.example:50051/", Some("r1.example")),
         ("127.0.0.1:1", Some("127.0.0.1")),

@@ -1,4 +1,5 @@
-//! Calls with tokens that admit nobody: the journal tells of them once an hour, with who called most.
+//! Counts calls that fail authentication and reports them hourly in the event log, with the most
+//! frequent source addresses.
 
 use std::{
     collections::BTreeMap,
@@ -15,19 +16,21 @@ use navarch_store::{Author, FleetStore};
 
 use crate::{call::Api, dispatch::propose_at_leader::tell_leader};
 
-/// The path under which the leader is told by another replica; it is no method of a public service.
+/// The internal path that followers use to report failures to the leader. It is not part of a
+/// public service.
 pub(crate) const PATH: &str = "/navarch.internal/RecordRefusals";
-const EVERY: Duration = Duration::from_hours(1);
-/// How long telling may take.
-const LIMIT: Duration = Duration::from_secs(5);
-/// Addresses that are counted apart; further ones share a count.
+const INTERVAL: Duration = Duration::from_hours(1);
+/// The timeout for recording one report.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of addresses counted individually. Further addresses count only toward the
+/// total.
 const MAX_ADDRESSES: usize = 1_000;
-/// Addresses that are named.
+/// The maximum number of addresses listed in a report.
 const MAX_NAMED: usize = 3;
 
-/// Refused calls since the journal was told last.
+/// Authentication failures since the last report.
 #[derive(Debug, Default)]
-pub(crate) struct Refusals(Mutex<Counts>);
+pub(crate) struct AuthFailures(Mutex<Counts>);
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -35,8 +38,8 @@ struct Counts {
     by_address: BTreeMap<IpAddr, u64>,
 }
 
-impl Refusals {
-    /// Counts one.
+impl AuthFailures {
+    /// Counts one authentication failure.
     pub(crate) fn note(&self, from: Option<IpAddr>) {
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         counts.total += 1;
@@ -46,51 +49,47 @@ impl Refusals {
         }
     }
 
-    /// Has the journal told, for ever.
+    /// Reports the failures in the event log once an hour. Never returns.
     pub(crate) async fn run(&self, api: &Api) {
         loop {
-            api.clock().sleep(EVERY).await;
+            api.clock().sleep(INTERVAL).await;
             let counts =
                 std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
             if counts.total == 0 || api.store.view().fleet.level() == 0 {
                 continue;
             }
-            let reason = counts.words();
-            tracing::warn!(reason, "calls were refused");
-            if let Err(error) = tell(api, reason).await {
-                tracing::warn!(error, "the journal does not tell of refused calls");
+            let reason = counts.summary();
+            tracing::warn!(reason, "calls failed authentication");
+            if let Err(error) = report(api, reason).await {
+                tracing::warn!(error, "failed to record authentication failures in the event log");
             }
         }
     }
 }
 
 impl Counts {
-    fn words(&self) -> String {
+    fn summary(&self) -> String {
         let mut named: Vec<_> = self.by_address.iter().collect();
         named.sort_by_key(|(address, count)| (std::cmp::Reverse(**count), **address));
         let named = named.iter().take(MAX_NAMED);
         let named: Vec<_> = named.map(|(address, count)| format!("{address} ({count})")).collect();
         let of = if named.is_empty() { "" } else { ", most from " };
-        format!(
-            "{} calls within an hour had no token that admits them{of}{}",
-            self.total,
-            named.join(", ")
-        )
+        format!("{} calls in the last hour had no valid token{of}{}", self.total, named.join(", "))
     }
 }
 
-async fn tell(api: &Api, reason: String) -> Result<(), String> {
+async fn report(api: &Api, reason: String) -> Result<(), String> {
     let replica = api.replica().status().name;
     let action = AdministrativeAction::CallsRefused.into();
     let record = RecordAdministration { action, replica, reason };
     if api.store.leadership_state().session().is_some() {
-        return propose(&api.store, record, LIMIT).await;
+        return propose(&api.store, record, RECORD_TIMEOUT).await;
     }
     let call = RelayedCall { path: PATH.to_owned(), ..RelayedCall::default() };
-    tell_leader(api.replica(), call, &record, api.clock().now() + LIMIT).await
+    tell_leader(api.replica(), call, &record, api.clock().now() + RECORD_TIMEOUT).await
 }
 
-/// Puts it into the log; on the leader only.
+/// Proposes the report of authentication failures. Must be called on the leader.
 pub(crate) async fn propose(
     store: &FleetStore,
     record: RecordAdministration,
@@ -106,10 +105,9 @@ pub(crate) async fn propose(
 mod tests {
     use super::*;
 
-    /// Without it whoever tries tokens would go unseen, or fill the journal and the memory.
     #[test]
-    fn who_calls_most_is_named() {
-        let refusals = Refusals::default();
+    fn report_lists_top_addresses_and_memory_is_bounded() {
+        let refusals = AuthFailures::default();
         for number in 0..5_000_u32 {
             refusals.note(Some(IpAddr::from(number.to_be_bytes())));
             refusals.note(Some(IpAddr::from([0, 0, 0, 7])));
@@ -117,10 +115,10 @@ mod tests {
         refusals.note(None);
         let counts = refusals.0.into_inner().unwrap();
         assert_eq!(counts.by_address.len(), MAX_ADDRESSES);
-        let words = counts.words();
+        let summary = counts.summary();
         assert!(
-            words.starts_with("10001 calls") && words.contains("from 0.0.0.7 (5001), "),
-            "{words}"
+            summary.starts_with("10001 calls") && summary.contains("from 0.0.0.7 (5001), "),
+            "{summary}"
         );
     }
 }

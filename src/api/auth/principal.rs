@@ -7,54 +7,55 @@ use percent_encoding::percent_decode_str;
 use subtle::ConstantTimeEq as _;
 use tonic::Status;
 
-/// What the secrets of named tokens begin with, so that scanners of secrets find them.
+/// The prefix of named tokens, which lets secret scanners recognize them.
 pub(crate) const TOKEN_PREFIX: &str = "nvr_";
-/// How the journal calls who has a named token.
+/// The actor prefix of named tokens in the event log.
 const NAMED: &str = "token:";
-/// What the secrets of nodes begin with.
+/// The prefix of node secrets.
 pub(crate) const NODE_PREFIX: &str = "nvn_";
-/// How a replica that relays a call names a node.
+/// The actor prefix of nodes in forwarded calls.
 const NODE: &str = "node:";
-/// How the journal calls a machine that was bought and has not registered yet.
+/// The actor prefix of launched instances that have not registered yet.
 const MACHINE: &str = "machine:";
-/// How the journal calls who can read a replica's data directory.
+/// The actor prefix of callers that use a replica's local admin token.
 const LOCAL: &str = "local:";
 
-/// Who was admitted at the gate.
+/// An authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Principal {
-    /// By the one token of all operators, or without any where none is set.
+    /// A caller with the shared operator token, or any caller if authentication is disabled.
     Operator,
-    /// By the one token of all agents.
+    /// A caller with the shared agent token.
     Agent,
-    /// By `admin.token` of a replica: `local:<replica>`.
+    /// A caller with a replica's `admin.token`, named `local:<replica>`.
     Local(Arc<str>),
-    /// By a token of its own.
+    /// A caller with a named token.
     Named(Arc<Bearer>),
-    /// By a token that is to register new machines with.
+    /// A caller with a join token, which can only register new nodes.
     Joiner(Arc<Bearer>),
-    /// By the secret of a node: `node:<id>`.
+    /// A caller with a node's secret, named `node:<id>`.
     Node(Arc<str>),
-    /// By the proof that it is the machine of an order: `machine:<order>`.
+    /// A caller with an instance's launch credential, named `machine:<instance id>`.
     Machine(Arc<str>),
 }
 
-/// Whoever has a named token.
+/// The identity and permissions of a caller with a named token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Bearer {
-    /// `token:<name>`.
+    /// The actor name, `token:<name>`.
     pub actor: String,
     pub role: TokenRole,
     pub scope: Scope,
     pub token_id: Arc<str>,
-    /// BLAKE3 of the secret that was presented; none: another replica has seen it.
+    /// The BLAKE3 hash of the presented secret, or `None` if another replica authenticated the
+    /// caller.
     hash: Option<[u8; 32]>,
-    /// It was changed since, and still admits for a while.
+    /// Whether the presented secret has been rotated and is in its grace period.
     by_old_secret: bool,
 }
 
 impl Principal {
-    /// How it is called in the journal, in request keys and in relayed calls.
+    /// Returns the caller's name in the event log, in idempotency keys and in forwarded calls.
     pub(crate) fn name(&self) -> &str {
         match self {
             Self::Operator => "operator",
@@ -64,7 +65,7 @@ impl Principal {
         }
     }
 
-    /// What it may do; none: what agents do, and nothing else.
+    /// Returns the caller's operator role, or `None` for callers limited to agent methods.
     pub(crate) fn role(&self) -> Option<TokenRole> {
         match self {
             Self::Operator | Self::Local(_) => Some(TokenRole::Admin),
@@ -73,7 +74,7 @@ impl Principal {
         }
     }
 
-    /// The same, with the role of tokens that are to register machines with.
+    /// Returns the caller's token role, including the role of a join token.
     pub(crate) fn token_role(&self) -> TokenRole {
         match self {
             Self::Joiner(bearer) => bearer.role,
@@ -81,7 +82,7 @@ impl Principal {
         }
     }
 
-    /// In which pools.
+    /// Returns the pools that the caller may access.
     pub(crate) fn scope(&self) -> Scope {
         match self {
             Self::Operator | Self::Agent | Self::Local(_) | Self::Node(_) | Self::Machine(_) => {
@@ -91,7 +92,8 @@ impl Principal {
         }
     }
 
-    /// The token that the log checks before it takes what this caller proposes; empty: it has none of its own.
+    /// Returns the id of the named token, which is checked again when the caller's proposal is
+    /// applied. Empty for other callers.
     pub(crate) fn token_id(&self) -> &str {
         match self {
             Self::Operator | Self::Agent | Self::Local(_) | Self::Node(_) | Self::Machine(_) => "",
@@ -99,7 +101,8 @@ impl Principal {
         }
     }
 
-    /// How a replica that relays a call names it: a leader of the first release knows no names of people.
+    /// Returns the caller's name in a forwarded call. At feature level 0, named and local callers
+    /// become `operator`, because a leader of the first release knows no other names.
     pub(crate) fn relay_name(&self, level: u32) -> &str {
         match self {
             Self::Local(_) | Self::Named(_) if level == 0 => Self::Operator.name(),
@@ -107,7 +110,8 @@ impl Principal {
         }
     }
 
-    /// Whoever another replica has admitted, with the rights that it has now; `fleet` is asked for those with tokens alone.
+    /// Returns the principal that another replica authenticated, with its current permissions.
+    /// Calls `fleet` only for named tokens.
     pub(crate) fn relayed(
         name: &str,
         fleet: impl FnOnce() -> (Arc<FleetState>, LogTime),
@@ -126,7 +130,7 @@ impl Principal {
         }
     }
 
-    /// Whether it may do whatever its role allows, in all pools and for all nodes.
+    /// Returns whether the caller's role applies to all pools and nodes.
     pub(crate) fn is_unlimited(&self) -> bool {
         match self {
             Self::Operator | Self::Local(_) => true,
@@ -135,12 +139,13 @@ impl Principal {
         }
     }
 
-    /// Whether it was admitted by a secret that was changed since. Whoever may have stolen one must not change tokens with it.
+    /// Returns whether the caller used a secret that has since been rotated. Such a secret may be
+    /// stolen, so it cannot be used to change tokens.
     pub(crate) fn is_by_old_secret(&self) -> bool {
         matches!(self, Self::Named(bearer) if bearer.by_old_secret)
     }
 
-    /// The same, as another replica saw it.
+    /// Marks the caller as using a rotated secret, as reported by the forwarding replica.
     pub(crate) fn by_old_secret(self, by_old_secret: bool) -> Self {
         match self {
             Self::Named(bearer) if by_old_secret => {
@@ -150,32 +155,36 @@ impl Principal {
         }
     }
 
-    /// Whoever can read the data directory of the replica `replica`.
+    /// Returns the principal for the local admin token of `replica`.
     pub(crate) fn local(replica: &str) -> Self {
         Self::Local(format!("{LOCAL}{replica}").into())
     }
 
-    /// Whoever has the named token `presented`, `nvr_<id>_<secret>`.
+    /// Authenticates the named token `presented`, which has the form `nvr_<id>_<secret>`.
     pub(crate) fn named(presented: &str, fleet: &FleetState, now: LogTime) -> Result<Self, Status> {
         let parts = presented.strip_prefix(TOKEN_PREFIX).and_then(|rest| rest.split_once('_'));
         let Some((id, secret)) = parts else {
-            return Err(Status::unauthenticated("the bearer token is cut off; copy all of it"));
+            return Err(Status::unauthenticated(
+                "the bearer token is truncated; copy the whole token",
+            ));
         };
         let hash = *blake3::hash(secret.as_bytes()).as_bytes();
         match fleet.token(id) {
-            Some(token) if knows(token, &hash, now) => Ok(Self::bearer(token, Some(hash))),
+            Some(token) if accepts_hash(token, &hash, now) => Ok(Self::bearer(token, Some(hash))),
             Some(token) if token.is_expired(now) && token.hash.ct_eq(&hash).into() => {
                 let name = &token.name;
                 Err(Status::unauthenticated(format!(
-                    "token {name} has expired; an admin renews it with `navarch token rotate {name}`"
+                    "token {name} has expired; an admin can renew it with `navarch token rotate \
+                     {name}`"
                 )))
             }
             _ if id == "local" => Err(Status::unauthenticated(
-                "this is admin.token of another replica, or from before this one was started: name the replica that it belongs to with \
-                 --server",
+                "this admin.token belongs to another replica, or predates this replica's last \
+                 start: select the token's replica with --server",
             )),
             _ => Err(Status::unauthenticated(format!(
-                "token {TOKEN_PREFIX}{} is not known here: it was revoked, its secret was changed, or it is another cluster's",
+                "token {TOKEN_PREFIX}{} is not known here: it was revoked or rotated, or belongs \
+                 to another cluster",
                 id.escape_default()
             ))),
         }
@@ -193,7 +202,7 @@ impl Principal {
         if token.role == TokenRole::Join { Self::Joiner(bearer) } else { Self::Named(bearer) }
     }
 
-    /// The node whose secret was presented, `nvn_<secret>_<node id, percent-encoded>`.
+    /// Authenticates a node secret of the form `nvn_<secret>_<node id, percent-encoded>`.
     pub(crate) fn node(presented: &str, fleet: &FleetState) -> Result<Self, Status> {
         let parts = presented.strip_prefix(NODE_PREFIX).and_then(|rest| rest.split_once('_'));
         let node = parts.and_then(|(secret, id)| {
@@ -204,27 +213,29 @@ impl Principal {
         });
         node.ok_or_else(|| {
             Status::unauthenticated(
-                "the group does not know this secret of the node; its agent registers with the token that it was started with",
+                "the group does not know this node secret; the agent will register again with \
+                 the token it was started with",
             )
         })
     }
 
-    /// The machine that a proof is of.
+    /// Authenticates an instance by its launch credential.
     pub(crate) fn machine(proof: &str, key: Option<&JoinKey>) -> Result<Self, Status> {
         let Some(key) = key else {
             return Err(Status::unauthenticated(
-                "this replica has no cluster.join_key, by which it would know machines that were bought",
+                "this replica has no cluster.join_key, so it cannot verify launch credentials",
             ));
         };
-        match key.order_of(proof) {
+        match key.instance_of_credential(proof) {
             Some(order) => Ok(Self::Machine(format!("{MACHINE}{order}").into())),
             None => Err(Status::unauthenticated(
-                "this is no machine of this group, or its replicas have different files as cluster.join_key",
+                "the launch credential is not from this group, or the replicas have different \
+                 cluster.join_key files",
             )),
         }
     }
 
-    /// The order whose machine calls, before it has registered.
+    /// Returns the instance id if the caller authenticated with a launch credential.
     pub(crate) fn order(&self) -> Option<&str> {
         match self {
             Self::Machine(actor) => actor.strip_prefix(MACHINE),
@@ -232,7 +243,7 @@ impl Principal {
         }
     }
 
-    /// The node that speaks for itself, if it is one.
+    /// Returns the node id if the caller authenticated with a node secret.
     pub(crate) fn node_id(&self) -> Option<&str> {
         match self {
             Self::Node(actor) => actor.strip_prefix(NODE),
@@ -240,11 +251,11 @@ impl Principal {
         }
     }
 
-    /// That what admitted it still does: for answers that go on for long.
-    pub(crate) fn check_still(&self, fleet: &FleetState, now: LogTime) -> Result<(), Status> {
+    /// Checks that the caller's token is still valid. Used by long-running streams.
+    pub(crate) fn revalidate(&self, fleet: &FleetState, now: LogTime) -> Result<(), Status> {
         let Self::Named(bearer) = self else { return Ok(()) };
         let admits = |token: &&Arc<Token>| match &bearer.hash {
-            Some(hash) => knows(token, hash, now),
+            Some(hash) => accepts_hash(token, hash, now),
             None => !token.is_expired(now),
         };
         match fleet.token(&bearer.token_id).filter(admits) {
@@ -257,11 +268,11 @@ impl Principal {
     }
 }
 
-/// Whether a node's agent is admitted by `token`.
+/// Returns whether `token` is the valid secret of a node.
 pub fn is_node_secret(token: &str, fleet: &FleetState) -> bool {
     Principal::node(token, fleet).is_ok()
 }
 
-fn knows(token: &Token, hash: &[u8; 32], now: LogTime) -> bool {
+fn accepts_hash(token: &Token, hash: &[u8; 32], now: LogTime) -> bool {
     token.hashes(now).any(|known| known.ct_eq(hash).into())
 }

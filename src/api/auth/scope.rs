@@ -1,4 +1,4 @@
-//! What a call is about, for callers who have some of the pools.
+//! Determines the subject of a call, in order to authorize tokens that are scoped to some pools.
 
 use bytes::Bytes;
 use navarch_fleet::FleetState;
@@ -15,31 +15,33 @@ use tonic::Status;
 
 use super::{join_proof, principal::Principal};
 
-/// What a method reaches in the hands of somebody who has some of the pools.
+/// How a method is authorized for a caller whose token is scoped to some pools.
 #[derive(Clone, Copy)]
-pub(crate) enum Reach {
-    /// It reads a state in which other pools are not there.
+pub(crate) enum ScopeRule {
+    /// The method reads a view of the state that hides all other pools.
     View,
-    /// It changes one thing, whose pool decides: as events name it, like `node/<id>`.
+    /// The method changes one object, whose pool must be in scope. The function returns the
+    /// object's event subject, such as `node/<id>`.
     Subject(fn(&Bytes) -> Result<String, Status>),
-    /// It concerns the fleet: not for them.
+    /// The method affects the whole fleet, so scoped tokens are denied.
     Fleet,
-    /// It speaks for the node that the request names, which has to be the caller's.
+    /// The method acts as the node named in the request, which must be the caller's node.
     Node {
-        /// It may be a node that nobody knows yet.
+        /// Whether the method accepts a node that is not registered yet.
         registers: bool,
     },
 }
 
-/// The part that all requests of agents begin with.
+/// The first field of every agent request.
 #[derive(Clone, PartialEq, Message)]
-struct OfNode {
+struct NodeIdField {
     #[prost(string, tag = "1")]
     node_id: String,
 }
 
-/// That the caller may speak for the node that a request names. A node with a secret of its own is spoken for with nothing else;
-/// whoever may do everything could have it replaced in any case.
+/// Checks that the caller may act as the node named in the request. An agent must use the node's
+/// secret if the node has one. Callers with an operator role are exempt, because they could have
+/// the node replaced anyway.
 pub(crate) fn check_node(
     principal: &Principal,
     fleet: &FleetState,
@@ -49,29 +51,32 @@ pub(crate) fn check_node(
     if principal.role().is_some() {
         return Ok(());
     }
-    let request = frame::decode::<OfNode>(frame.clone());
-    let OfNode { node_id } =
+    let request = frame::decode::<NodeIdField>(frame.clone());
+    let NodeIdField { node_id } =
         request.map_err(|problem| Status::invalid_argument(problem.to_string()))?;
     if let Some(order) = principal.order() {
         return join_proof::check((fleet, order), &node_id, registers);
     }
     let refused = match principal {
         Principal::Joiner(_) if !registers => {
-            format!("{} registers new machines, and may do nothing else", principal.name())
+            format!("{} can only register new nodes", principal.name())
         }
         Principal::Agent if fleet.settings().shared_agent_token_refused => {
-            "this group takes the token that all agents share no more: make one for new machines with `navarch token create NAME \
-             --role join`"
+            "this group no longer accepts the shared agent token: create a join token for new \
+             nodes with `navarch token create NAME --role join`"
                 .to_owned()
         }
         Principal::Agent if !registers && has_secret(fleet, &node_id) => {
-            format!("node {node_id} has a secret of its own, and nobody speaks for it without that")
+            format!("node {node_id} has its own secret and must authenticate with it")
         }
-        Principal::Agent if registers && join_proof::proves_itself(fleet, &node_id) => format!(
-            "{node_id} is a machine that was bought with a proof of its own, and the token that all agents share does not admit it"
-        ),
+        Principal::Agent if registers && join_proof::has_launch_credential(fleet, &node_id) => {
+            format!(
+                "{node_id} was launched with its own credential and cannot register with the shared \
+             agent token"
+            )
+        }
         Principal::Node(_) if principal.node_id() != Some(&node_id) => {
-            format!("{} may not speak for node {node_id}", principal.name())
+            format!("{} may not act as node {node_id}", principal.name())
         }
         _ => return Ok(()),
     };
@@ -82,14 +87,14 @@ fn has_secret(fleet: &FleetState, node_id: &str) -> bool {
     fleet.node(node_id).is_some_and(|node| node.secret.is_some())
 }
 
-/// A request that changes one thing.
-pub(crate) trait Concerns: Message + Default {
-    /// The thing as events name it.
+/// A request that changes a single object.
+pub(crate) trait HasSubject: Message + Default {
+    /// Returns the object's event subject, such as `node/<id>`.
     fn subject(&self) -> String;
 }
 
-/// What the request in a frame is about.
-pub(crate) fn subject<Q: Concerns>(frame: &Bytes) -> Result<String, Status> {
+/// Decodes the request in `frame` and returns its event subject.
+pub(crate) fn subject<Q: HasSubject>(frame: &Bytes) -> Result<String, Status> {
     let request = frame::decode::<Q>(frame.clone());
     let request = request.map_err(|problem| Status::invalid_argument(problem.to_string()))?;
     Ok(request.subject())
@@ -97,7 +102,7 @@ pub(crate) fn subject<Q: Concerns>(frame: &Bytes) -> Result<String, Status> {
 
 macro_rules! concerns {
     ($($request:ident: $kind:literal $field:ident;)+) => {
-        $(impl Concerns for $request {
+        $(impl HasSubject for $request {
             fn subject(&self) -> String {
                 format!("{}/{}", $kind, self.$field)
             }
@@ -118,13 +123,13 @@ concerns! {
     TerminateInstanceRequest: "instance" instance_id;
 }
 
-impl Concerns for OverrideBreakerRequest {
+impl HasSubject for OverrideBreakerRequest {
     fn subject(&self) -> String {
         format!("{}/{}", self.scope, self.name)
     }
 }
 
-impl Concerns for ResetBreakerRequest {
+impl HasSubject for ResetBreakerRequest {
     fn subject(&self) -> String {
         format!("{}/{}", self.scope, self.name)
     }

@@ -13,7 +13,7 @@ use crate::{
     errors,
 };
 
-/// Admits a waiting replica as a learner, and as a voter once it has caught up where that is asked for.
+/// Adds a waiting replica as a learner. If requested, promotes it to voter once it has caught up.
 pub(crate) async fn add_replica(
     call: Call,
     request: AddReplicaRequest,

@@ -1,4 +1,5 @@
-//! Tells the journal who did something to the group itself, which no entry of the log says otherwise.
+//! Records administrative actions on the group in the event log, because no other log entry names
+//! the actor.
 
 use std::time::Duration;
 
@@ -15,36 +16,38 @@ use crate::{
     dispatch::propose_at_leader::tell_leader,
 };
 
-/// The path under which the leader is told by another replica; it is no method of a public service.
+/// The internal path that followers use to report actions to the leader. It is not part of a public
+/// service.
 pub(crate) const PATH: &str = "/navarch.internal/RecordAdministration";
-/// How long it may take.
-const LIMIT: Duration = Duration::from_secs(5);
+/// The timeout for reporting an action to the leader.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How the journal calls a replica; one that is to be removed is asked for before.
+/// Returns a replica's name for the event log. Call this before removing the replica.
 pub(super) fn name(call: &Call, id: ReplicaId) -> String {
     let members = call.api.replica().status().replicas;
     let known = members.into_iter().find(|member| member.id == id);
     known.map_or_else(|| id.to_string(), |member| member.name)
 }
 
-/// Has it told of a replica, or of the group where the name is empty. What was done is done, whether that succeeds or not.
+/// Records an action on `replica`, or on the whole group if the name is empty. A failure is only
+/// logged, because the action has already happened.
 pub(super) async fn record(call: &Call, action: AdministrativeAction, replica: String) {
     let level = call.api.store.view().fleet.level();
     if level == 0 {
         return;
     }
     let record = RecordAdministration { action: action.into(), replica, reason: String::new() };
-    let told = match call.api.store.leadership_state().session() {
+    let recorded = match call.api.store.leadership_state().session() {
         Some(_) => propose(call, record).await.map_err(|status| status.message().to_owned()),
         None => relay(call, &record, level).await,
     };
-    if let Err(error) = told {
+    if let Err(error) = recorded {
         let actor = call.context.principal.name();
         tracing::warn!(
             ?action,
             actor,
             error,
-            "the journal does not have what an administrator did"
+            "failed to record an administrative action in the event log"
         );
     }
 }
@@ -57,11 +60,11 @@ async fn relay(call: &Call, record: &RecordAdministration, level: u32) -> Result
         origin: origin.map(|address| address.to_string()).unwrap_or_default(),
         ..RelayedCall::default()
     };
-    let deadline = call.api.clock().now() + LIMIT;
+    let deadline = call.api.clock().now() + RECORD_TIMEOUT;
     tell_leader(call.api.replica(), relayed, record, deadline).await
 }
 
-/// Puts it into the log; on the leader only.
+/// Proposes the record of an administrative action. Must be called on the leader.
 pub(crate) async fn propose(call: &Call, record: RecordAdministration) -> Result<(), Status> {
     let author = Author::caller(call.context.principal.name());
     call.propose(Kind::RecordAdministration(record), &author).await.map(drop)

@@ -8,7 +8,7 @@ use tonic::Status;
 use super::administration::record;
 use crate::call::{Answer, Call};
 
-/// Raises the level of the group, or keeps it as it is.
+/// Raises the group's feature level, or sets or releases a hold on it.
 pub(crate) async fn change_level(
     call: Call,
     request: ChangeLevelRequest,
@@ -22,7 +22,8 @@ pub(crate) async fn change_level(
         LevelChange::Release => hold(&call, false, request.reason).await?,
         LevelChange::Unspecified => {
             return Err(Status::invalid_argument(
-                "`change` is missing; give LEVEL_CHANGE_RAISE, LEVEL_CHANGE_HOLD or LEVEL_CHANGE_RELEASE",
+                "`change` is missing; use LEVEL_CHANGE_RAISE, LEVEL_CHANGE_HOLD or \
+                 LEVEL_CHANGE_RELEASE",
             ));
         }
     };
@@ -34,13 +35,15 @@ pub(crate) async fn change_level(
 async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> {
     let next = call.api.store.next_level().await;
     let Some(level) = next.next else {
-        // It is where it should be, maybe by an earlier attempt of this call.
+        // The group is already at the highest level, possibly because of an earlier attempt of this
+        // call.
         return Ok(());
     };
     let mut obstacles = next.obstacles();
     if next.hold.held {
         obstacles.push(format!(
-            "an operator keeps it ({}); `navarch replica level --release` ends that",
+            "an operator has put the level on hold ({}); release it with `navarch replica level \
+             --release`",
             next.hold.reason
         ));
     }
@@ -59,13 +62,13 @@ async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> 
 async fn hold(call: &Call, held: bool, reason: String) -> Result<Vec<String>, Status> {
     let changed_ms = call.api.clock().wall_ms();
     let hold = LevelHold { held, reason, changed_ms };
-    let told = call.api.replica().hold_level(hold).await;
-    let told =
-        told.map_err(|error| Status::internal(format!("the hold is not kept on disk: {error}")))?;
+    let unreached = call.api.replica().hold_level(hold).await;
+    let unreached = unreached
+        .map_err(|error| Status::internal(format!("cannot save the hold to disk: {error}")))?;
     let action = match held {
         true => AdministrativeAction::LevelHeld,
         false => AdministrativeAction::LevelReleased,
     };
     record(call, action, String::new()).await;
-    Ok(told)
+    Ok(unreached)
 }

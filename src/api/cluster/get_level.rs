@@ -5,7 +5,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// The level of the group, and what the next one waits for.
+/// Returns the group's feature level and the obstacles to raising it.
 pub(crate) async fn get_level(
     call: Call,
     _: api::GetLevelRequest,

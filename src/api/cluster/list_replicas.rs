@@ -7,7 +7,8 @@ use crate::{
     redundancy,
 };
 
-/// Lists the group's replicas as this one sees them; the leader sees their progress.
+/// Lists the group's replicas as seen by this replica. Only the leader knows their replication
+/// progress.
 pub(crate) async fn list_replicas(
     call: Call,
     _: ListReplicasRequest,
@@ -17,7 +18,7 @@ pub(crate) async fn list_replicas(
 }
 
 impl Api {
-    /// Returns the replicas and their states as this replica sees them.
+    /// Returns the replicas and their states as seen by this replica.
     pub(crate) fn replica_list(&self) -> ListReplicasResponse {
         let status = self.replica().status();
         let mut group = ListReplicasResponse {
@@ -31,7 +32,7 @@ impl Api {
     }
 }
 
-/// A replica as the wire shows it.
+/// Converts a replica's status to its API message.
 fn info(replica: &ReplicaStatus, term: u64) -> ReplicaInfo {
     let vitals = replica.vitals.unwrap_or_default();
     ReplicaInfo {
@@ -55,7 +56,7 @@ fn info(replica: &ReplicaStatus, term: u64) -> ReplicaInfo {
     }
 }
 
-/// One replica of the group as this one sees it.
+/// Returns the API message for the replica with `id`, if it is a member.
 pub(super) fn replica(api: &Api, id: ReplicaId) -> Option<ReplicaInfo> {
     api.replica_list().replicas.into_iter().find(|replica| replica.id == id.0)
 }

@@ -1,4 +1,4 @@
-//! `navarch.ReplicaService`: the Raft group behind the control plane.
+//! Handlers for `navarch.ReplicaService`, which manages the Raft group.
 
 mod add_replica;
 pub(super) mod administration;

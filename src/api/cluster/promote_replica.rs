@@ -14,7 +14,7 @@ use crate::{
     errors,
 };
 
-/// Makes a learner a voter once it has caught up.
+/// Promotes a learner to voter once it has caught up.
 pub(crate) async fn promote_replica(
     call: Call,
     request: PromoteReplicaRequest,

@@ -11,7 +11,7 @@ use crate::{
     errors,
 };
 
-/// Removes a replica from the group for good.
+/// Permanently removes a replica from the group.
 pub(crate) async fn remove_replica(
     call: Call,
     request: RemoveReplicaRequest,
@@ -20,7 +20,7 @@ pub(crate) async fn remove_replica(
     let name = name(&call, id);
     let removed = call.api.replica().remove(id, call.context.deadline).await;
     match removed {
-        // A retry of a removal that was made.
+        // An earlier attempt of this call may have already removed the replica.
         Err(MembershipError::NotFound { .. }) if call.context.may_be_retry => {}
         removed => removed.map_err(|error| errors::from_membership(&error))?,
     }

@@ -8,8 +8,8 @@ use tonic::Status;
 use super::administration::record;
 use crate::{call::Call, errors};
 
-/// Streams everything that this replica has applied, as a file: no less than what was acknowledged before the call,
-/// unless a stale answer was asked for.
+/// Streams a snapshot file of this replica's state. Unless a stale read was requested, it includes
+/// every write acknowledged before the call.
 pub(crate) async fn save_snapshot(
     call: Call,
     _: SaveSnapshotRequest,
@@ -22,7 +22,8 @@ pub(crate) async fn save_snapshot(
         Ok(chunk) => Ok(SaveSnapshotResponse { data: chunk.to_vec() }),
         Err(error) => Err(Status::internal(format!("the snapshot cannot be read back: {error}"))),
     });
-    // A stream that just ended would look whole until its last byte is missed.
+    // On shutdown the stream must end with an error, or the client would take the truncated
+    // snapshot for a complete one.
     let closing = call.api.closing.clone().cancelled_owned();
     let stopping =
         stream::once(closing).map(|()| Err(Status::unavailable("this replica is stopping")));

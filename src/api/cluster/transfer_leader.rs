@@ -11,7 +11,7 @@ use crate::{
     errors,
 };
 
-/// Hands leadership to another voter.
+/// Transfers leadership to another voter.
 pub(crate) async fn transfer_leader(
     call: Call,
     request: TransferLeaderRequest,

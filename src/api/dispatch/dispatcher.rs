@@ -1,4 +1,4 @@
-//! From the gate to the handlers: here, or by `forward_to_leader` at the leader.
+//! Dispatches authenticated calls to a local handler, or to the leader through `forward_to_leader`.
 
 use std::{
     convert::Infallible,
@@ -19,7 +19,7 @@ use super::{
     forward_to_leader::forward_to_leader,
     frame::{self, APPLIED_INDEX},
     grpc_timeout::parse_timeout,
-    handler::{Handled, Handler, Unary},
+    handler::{Handler, Unary, UnaryResponse},
     hint::LeaderHint,
     routes::{self, Route, RouteTarget},
 };
@@ -28,32 +28,34 @@ use crate::{
     errors::{from_propose, take_effect},
 };
 
-/// Answer metadata: where clients reach the leader.
+/// The response header that carries the leader's API address.
 const LEADER: &str = "navarch-leader";
-/// How long a call that any replica can answer waits for the leader's better answer.
-const LEADER_IF_ANY_PATIENCE: Duration = Duration::from_secs(1);
-/// How long a registration waits for the replica that it came to, which learns of it a heartbeat later than the leader at most.
-const CATCH_UP_PATIENCE: Duration = Duration::from_secs(1);
-/// No call waits longer, whatever it asks for.
+/// How long a call that prefers the leader waits for it before being served locally.
+const LEADER_IF_ANY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a registration waits for the receiving replica to apply it. A follower lags the leader
+/// by at most one heartbeat.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
+/// The upper limit on the timeout that a caller can request.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The service of all our methods, in front of the services of others. Cheap to clone.
+/// The service that handles all Navarch methods and passes other requests to fallback routes. Cheap
+/// to clone.
 #[derive(Clone)]
 pub struct Dispatcher(Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) api: Arc<Api>,
     pub(crate) hint: LeaderHint,
-    /// What is not ours.
+    /// Fallback routes for requests that are not Navarch methods.
     others: Routes,
-    /// Where calls are carried out that may take long.
+    /// Runs slow calls off the connection's thread.
     spawner: Arc<dyn Spawner>,
 }
 
-/// A unary call, read.
+/// A unary call whose request has been read in full.
 #[derive(Clone)]
-pub(crate) struct Framed {
-    /// Names the method to another replica.
+pub(crate) struct UnaryCall {
+    /// Identifies the method when the call is forwarded to another replica.
     pub(crate) uri: Uri,
     pub(crate) route: Route,
     handler: Unary,
@@ -62,22 +64,22 @@ pub(crate) struct Framed {
 }
 
 impl Dispatcher {
-    /// A way to our handlers, to the leader's, and to `others`. Calls that may take long are carried out on
-    /// `spawner`.
+    /// Creates a dispatcher that falls back to `others` for unknown paths. Potentially slow calls
+    /// run on `spawner`.
     pub fn new(api: Arc<Api>, others: Routes, spawner: &Arc<dyn Spawner>) -> Self {
         let spawner = Arc::clone(spawner);
         Self(Arc::new(Inner { api, hint: LeaderHint::default(), others, spawner }))
     }
 
-    /// Does something that may take long, away from the connection's own thread.
-    pub(crate) async fn aside<T: Send + 'static>(
+    /// Runs potentially slow `work` off the connection's thread.
+    pub(crate) async fn run_offloaded<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
-        self.0.aside(async move { work() }).await
+        self.0.run_offloaded(async move { work() }).await
     }
 
-    /// The same way as a set of routes.
+    /// Converts the dispatcher to a set of routes.
     pub fn into_routes(self) -> Routes {
         Routes::from(axum::Router::new().fallback_service(self))
     }
@@ -95,14 +97,14 @@ impl Inner {
         let frame = frame::read_request(body).await?;
         let checked = self.api.store.require_level((route.level)(&frame)).await;
         checked.map_err(|error| from_propose(&error))?;
-        let (uri, begun) = (parts.uri.clone(), self.api.clock().now());
-        let answer = self.carry_out(route, (parts.uri, frame), context).await;
+        let (uri, started) = (parts.uri.clone(), self.api.clock().now());
+        let answer = self.dispatch(route, (parts.uri, frame), context).await;
         let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        self.api.calls.ended(uri.path(), code, self.api.clock().now().since(begun));
+        self.api.calls.ended(uri.path(), code, self.api.clock().now().since(started));
         answer
     }
 
-    async fn carry_out(
+    async fn dispatch(
         &self,
         route: Route,
         (uri, frame): (Uri, Bytes),
@@ -110,12 +112,12 @@ impl Inner {
     ) -> Result<Response<Body>, Status> {
         match route.handler {
             Handler::Streaming(handler) => {
-                route.check_reach(&context.principal, &self.api.store, &frame)?;
+                route.check_scope(&context.principal, &self.api.store, &frame)?;
                 let call = Call { api: Arc::clone(&self.api), context };
                 Ok(frame::stream_response(handler(call, frame).await?))
             }
             Handler::Unary(handler) => {
-                let call = Framed { uri, route, handler, frame, context };
+                let call = UnaryCall { uri, route, handler, frame, context };
                 Ok(frame::response(self.answer(call).await?))
             }
         }
@@ -133,67 +135,69 @@ impl Inner {
         Ok(CallContext { deadline: self.api.clock().now() + timeout, ..context })
     }
 
-    async fn answer(&self, call: Framed) -> Result<Handled, Status> {
-        match call.route.place {
+    async fn answer(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
+        match call.route.target {
             RouteTarget::Leader => {
                 let registers = call.route.registers() && call.context.principal.role().is_none();
                 let handled = forward_to_leader(self, call).await?;
                 if registers {
-                    // The node's next call, which may come here as well, brings the secret that this one told of.
+                    // The node's next call may reach this replica, which must already know the
+                    // secret that the node just registered.
                     self.catch_up(handled.index).await;
                 }
                 Ok(handled)
             }
-            RouteTarget::LeaderIfAny if self.is_led_for(&call.context) => {
-                self.carry_or_answer(call).await
+            RouteTarget::LeaderIfAny if self.should_try_leader(&call.context) => {
+                self.forward_or_handle(call).await
             }
             RouteTarget::LeaderIfAny | RouteTarget::Here => self.handle(call).await,
         }
     }
 
-    /// Waits for a moment until this replica has applied the entry at `index`.
+    /// Waits briefly for this replica to apply the entry at `index`.
     async fn catch_up(&self, index: u64) {
         let mut views = self.api.store.views();
         let applied = views.wait_for(|view| view.index >= index);
-        let _ = self.api.clock().timeout(CATCH_UP_PATIENCE, applied).await;
+        let _ = self.api.clock().timeout(CATCH_UP_TIMEOUT, applied).await;
     }
 
-    fn is_led_for(&self, context: &CallContext) -> bool {
+    fn should_try_leader(&self, context: &CallContext) -> bool {
         let led = self.api.replica().leadership().borrow().leader.is_some();
         led && context.consistency == Consistency::Linearizable
     }
 
-    /// Asks the leader for a moment, and answers from here where it does not: status must not need a quorum.
-    async fn carry_or_answer(&self, call: Framed) -> Result<Handled, Status> {
-        let mut patient = call.clone();
-        let soon = self.api.clock().now() + LEADER_IF_ANY_PATIENCE;
-        patient.context.deadline = call.context.deadline.min(soon);
-        match forward_to_leader(self, patient).await {
+    /// Tries the leader briefly, then serves the call locally, because status calls must work
+    /// without a quorum.
+    async fn forward_or_handle(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
+        let mut forwarded = call.clone();
+        let soon = self.api.clock().now() + LEADER_IF_ANY_TIMEOUT;
+        forwarded.context.deadline = call.context.deadline.min(soon);
+        match forward_to_leader(self, forwarded).await {
             Err(status) if status.code() != Code::ResourceExhausted => self.handle(call).await,
             answered => answered,
         }
     }
 
-    /// Has the handler answer here: away from the connection's own thread, which others share, if it may take
-    /// long.
-    pub(crate) async fn handle(&self, call: Framed) -> Result<Handled, Status> {
-        let Framed { route, handler, frame, context, .. } = call;
-        route.check_reach(&context.principal, &self.api.store, &frame)?;
+    /// Runs the handler on this replica. A handler that scans the fleet runs off the connection's
+    /// thread, which other connections share.
+    pub(crate) async fn handle(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
+        let UnaryCall { route, handler, frame, context, .. } = call;
+        route.check_scope(&context.principal, &self.api.store, &frame)?;
         let handled = handler(Call { api: Arc::clone(&self.api), context }, frame);
         if !route.scans {
             return handled.await;
         }
-        self.aside(handled).await?
+        self.run_offloaded(handled).await?
     }
 
-    /// Does something that may take long, away from the connection's own thread.
-    async fn aside<T: Send + 'static>(
+    /// Runs potentially slow `work` off the connection's thread.
+    async fn run_offloaded<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, Status> {
         let (answer, answered) = oneshot::channel();
         self.spawner.spawn("long-call", async move {
-            // A caller that has gone away needs no answer.
+            // Sending fails only if the caller has disconnected.
             let _ = answer.send(work.await);
         });
         answered.await.map_err(|_| Status::unavailable("this replica is stopping"))
@@ -201,7 +205,7 @@ impl Inner {
 
     fn finish(&self, outcome: Result<Response<Body>, Status>) -> Response<Body> {
         let mut response = outcome.unwrap_or_else(|mut status| {
-            // What the mark says is for the forwarder alone.
+            // The effect marker is internal to forwarding and must not reach the client.
             take_effect(&mut status);
             status.into_http()
         });

@@ -1,5 +1,6 @@
-//! The way to the leader: here if this replica leads, else one hop over the peer port. Retries happen under
-//! one request id inside the caller's deadline, so that a call takes effect once.
+//! Runs a call on the leader: locally if this replica leads, otherwise through one hop over the
+//! peer port. Retries reuse the request id and stay within the caller's deadline, so a call takes
+//! effect at most once.
 
 use std::time::Duration;
 
@@ -15,48 +16,51 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::{
-    dispatcher::{Framed, Inner},
-    handler::Handled,
+    dispatcher::{Inner, UnaryCall},
+    handler::UnaryResponse,
 };
 use crate::{
     call::{Api, CallContext},
     errors::{EFFECT_NONE, EFFECT_UNKNOWN, take_effect},
 };
 
-/// Attempts of one call that reach a leader, at most.
+/// The maximum number of attempts that reach a leader, per call.
 const TRIES: u32 = 4;
-/// Pause after the first failed attempt; doubles, and each is jittered between half and all of it.
+/// The backoff after the first failed attempt. It doubles each time and is jittered to between 50%
+/// and 100%.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-/// Longest pause between two attempts.
+/// The maximum backoff between two attempts.
 const LONGEST_PAUSE: Duration = Duration::from_millis(800);
-/// With no leader in sight the caller is told this long before it stops waiting at the latest, or a tenth of its time.
-const LAST_WORD: Duration = Duration::from_millis(100);
+/// If no leader is found, the call fails this long before its deadline so that the caller receives
+/// the error. Capped at a tenth of the remaining time.
+const DEADLINE_MARGIN: Duration = Duration::from_millis(100);
 
-/// What came of one attempt.
+/// The result of one forwarding attempt.
 enum Attempt {
-    Answered(Result<Handled, Status>),
-    /// Nobody leads where a leader was believed to be: waiting for another one burdens nobody.
-    NobodyThere(String),
-    /// Certainly not carried out.
-    NotCarriedOut(String),
-    /// May have been carried out.
+    Answered(Result<UnaryResponse, Status>),
+    /// The presumed leader was unreachable or no longer leads. This adds no load, so it does not
+    /// count as an attempt.
+    LeaderAbsent(String),
+    /// The call definitely had no effect.
+    NoEffect(String),
+    /// The call may have taken effect.
     Unknown(String),
 }
 
-/// Where the leader is.
+/// Whether the leader is this replica or another one.
 enum Leader {
     Here,
     Elsewhere,
 }
 
-/// What tells of another leader. Whatever came since it was last looked at ends a wait, so that a leader who appears while an
-/// attempt with the one before fails is not waited for.
-struct Signs {
+/// Watches for leadership changes. Any change since the last check ends a wait, so a leader elected
+/// during a failed attempt is tried immediately.
+struct LeaderWatch {
     leadership: watch::Receiver<Leadership>,
     leadership_states: watch::Receiver<LeadershipState>,
 }
 
-impl Signs {
+impl LeaderWatch {
     fn of(api: &Api) -> Self {
         Self {
             leadership: api.replica().leadership(),
@@ -64,16 +68,17 @@ impl Signs {
         }
     }
 
-    /// Whether there is news; none comes once the replica is stopping.
-    fn take_news(&mut self) -> bool {
-        let news = self.leadership_states.has_changed().unwrap_or(false)
+    /// Returns whether leadership has changed since the last check. Always false once the replica
+    /// is stopping.
+    fn take_change(&mut self) -> bool {
+        let has_change = self.leadership_states.has_changed().unwrap_or(false)
             || self.leadership.has_changed().unwrap_or(false);
         self.leadership_states.mark_unchanged();
         self.leadership.mark_unchanged();
-        news
+        has_change
     }
 
-    /// Waits for news; never ends once the replica is stopping.
+    /// Waits for a leadership change. Never completes once the replica is stopping.
     async fn changed(&mut self) {
         let changed = tokio::select! {
             changed = self.leadership_states.changed() => changed,
@@ -85,26 +90,29 @@ impl Signs {
     }
 }
 
-/// Has the leader carry a call out, and brings its answer.
-pub(crate) async fn forward_to_leader(way: &Inner, mut call: Framed) -> Result<Handled, Status> {
+/// Runs a call on the leader and returns the leader's response.
+pub(crate) async fn forward_to_leader(
+    inner: &Inner,
+    mut call: UnaryCall,
+) -> Result<UnaryResponse, Status> {
     let mut may_have_taken_effect = false;
     let mut last = String::new();
     let (mut tries, mut pauses) = (0, 0);
-    let mut signs = Signs::of(&way.api);
+    let mut leader_watch = LeaderWatch::of(&inner.api);
     while tries < TRIES {
-        let found = find_leader(&way.api, &mut signs, call.context.deadline).await;
+        let found = find_leader(&inner.api, &mut leader_watch, call.context.deadline).await;
         let Some(leader) = found else {
             last = "no leader is known".to_owned();
             break;
         };
         let attempted = match leader {
-            Leader::Here => call_here(way, call.clone()).await,
-            Leader::Elsewhere => relay(&way.api, &call).await,
+            Leader::Here => call_here(inner, call.clone()).await,
+            Leader::Elsewhere => relay(&inner.api, &call).await,
         };
         match attempted {
             Attempt::Answered(answer) => return answer,
-            Attempt::NobodyThere(reason) => last = reason,
-            Attempt::NotCarriedOut(reason) => {
+            Attempt::LeaderAbsent(reason) => last = reason,
+            Attempt::NoEffect(reason) => {
                 tries += 1;
                 last = reason;
             }
@@ -117,22 +125,27 @@ pub(crate) async fn forward_to_leader(way: &Inner, mut call: Framed) -> Result<H
         }
         pauses += 1;
         let deadline = call.context.deadline;
-        if tries < TRIES && !pause(&way.api, &mut signs, pauses, deadline).await {
+        if tries < TRIES && !pause(&inner.api, &mut leader_watch, pauses, deadline).await {
             break;
         }
     }
-    Err(give_up(way, &call.context, may_have_taken_effect, &last))
+    Err(final_error(inner, &call.context, may_have_taken_effect, &last))
 }
 
-/// Waits for a leader, not longer than the caller does; not at all where this replica led and no quorum hears it any more:
-/// another one knows sooner.
-async fn find_leader(api: &Api, signs: &mut Signs, deadline: Instant) -> Option<Leader> {
+/// Waits for a leader until shortly before the caller's deadline. Returns `None` immediately if
+/// this replica was the leader and lost its quorum, because another replica will learn of the new
+/// leader sooner.
+async fn find_leader(
+    api: &Api,
+    leader_watch: &mut LeaderWatch,
+    deadline: Instant,
+) -> Option<Leader> {
     let found = async {
         loop {
-            match *signs.leadership_states.borrow_and_update() {
+            match *leader_watch.leadership_states.borrow_and_update() {
                 LeadershipState::Leading { .. } => return Some(Leader::Here),
                 LeadershipState::Following => {
-                    let leadership = signs.leadership.borrow_and_update();
+                    let leadership = leader_watch.leadership.borrow_and_update();
                     if leadership.cut_off {
                         return None;
                     }
@@ -142,17 +155,17 @@ async fn find_leader(api: &Api, signs: &mut Signs, deadline: Instant) -> Option<
                 }
                 LeadershipState::Opening => {}
             }
-            signs.changed().await;
+            leader_watch.changed().await;
         }
     };
     let now = api.clock().now();
-    let margin = (deadline.since(now) / 10).min(LAST_WORD);
-    let limit = (deadline - margin).min(now + api.replica().patience());
+    let margin = (deadline.since(now) / 10).min(DEADLINE_MARGIN);
+    let limit = (deadline - margin).min(now + api.replica().leader_wait_limit());
     api.clock().timeout_at(limit, found).await.ok().flatten()
 }
 
-async fn call_here(way: &Inner, call: Framed) -> Attempt {
-    let mut answer = way.handle(call).await;
+async fn call_here(inner: &Inner, call: UnaryCall) -> Attempt {
+    let mut answer = inner.handle(call).await;
     match answer.as_mut().map_err(take_effect) {
         Ok(_) | Err(Effect::Unspecified) => Attempt::Answered(answer),
         Err(effect) => {
@@ -162,8 +175,8 @@ async fn call_here(way: &Inner, call: Framed) -> Attempt {
     }
 }
 
-async fn relay(api: &Api, call: &Framed) -> Attempt {
-    let Framed { uri, route, frame, context, .. } = call;
+async fn relay(api: &Api, call: &UnaryCall) -> Attempt {
+    let UnaryCall { uri, route, frame, context, .. } = call;
     let call = RelayedCall {
         path: uri.path().to_owned(),
         principal: context.principal.relay_name(api.store.view().fleet.level()).to_owned(),
@@ -173,7 +186,7 @@ async fn relay(api: &Api, call: &Framed) -> Attempt {
         by_old_secret: context.principal.is_by_old_secret(),
         origin: context
             .origin
-            .filter(|_| route.tells_origin())
+            .filter(|_| route.records_origin())
             .map(|address| address.to_string())
             .unwrap_or_default(),
         frame: frame.clone(),
@@ -182,18 +195,16 @@ async fn relay(api: &Api, call: &Framed) -> Attempt {
     match api.replica().relay(body, context.deadline).await {
         Ok(answer) => match RelayedAnswer::decode(answer) {
             Ok(answer) => unpack(answer),
-            Err(error) => Attempt::Unknown(format!("the leader's answer: {error}")),
+            Err(error) => Attempt::Unknown(format!("cannot decode the leader's response: {error}")),
         },
         Err(error) => {
             let reason = error.to_string();
             match error {
                 RelayError::Unknown { .. } => Attempt::Unknown(reason),
                 RelayError::NotSent { .. } | RelayError::NotLeader | RelayError::NoLeader => {
-                    Attempt::NobodyThere(reason)
+                    Attempt::LeaderAbsent(reason)
                 }
-                RelayError::Overloaded { .. } | RelayError::Stopping => {
-                    Attempt::NotCarriedOut(reason)
-                }
+                RelayError::Overloaded { .. } | RelayError::Stopping => Attempt::NoEffect(reason),
             }
         }
     }
@@ -201,9 +212,10 @@ async fn relay(api: &Api, call: &Framed) -> Attempt {
 
 fn unpack(answer: RelayedAnswer) -> Attempt {
     match (answer.effect(), Code::from_i32(answer.code)) {
-        (Effect::Unspecified, Code::Ok) => {
-            Attempt::Answered(Ok(Handled { frame: answer.frame, index: answer.applied_index }))
-        }
+        (Effect::Unspecified, Code::Ok) => Attempt::Answered(Ok(UnaryResponse {
+            frame: answer.frame,
+            index: answer.applied_index,
+        })),
         (Effect::Unspecified, code) => {
             Attempt::Answered(Err(Status::with_details(code, answer.message, answer.details)))
         }
@@ -213,37 +225,42 @@ fn unpack(answer: RelayedAnswer) -> Attempt {
 
 fn failed(effect: Effect, message: String) -> Attempt {
     match effect {
-        Effect::None => Attempt::NotCarriedOut(message),
-        // A mark that says nothing promises nothing.
+        Effect::None => Attempt::NoEffect(message),
+        // Without an effect marker, the call must be assumed to have possibly taken effect.
         Effect::Unknown | Effect::Unspecified => Attempt::Unknown(message),
     }
 }
 
-/// Waits before the next attempt, the `count`th time, not longer than until leadership changes, or has changed since it was
-/// looked at; false when the caller's deadline comes before all that.
-async fn pause(api: &Api, signs: &mut Signs, count: u32, deadline: Instant) -> bool {
+/// Sleeps for backoff number `count`, or until leadership changes. Returns false if the backoff
+/// would pass the caller's deadline and leadership has not changed.
+async fn pause(api: &Api, leader_watch: &mut LeaderWatch, count: u32, deadline: Instant) -> bool {
     let clock = api.clock();
     let longest = (FIRST_PAUSE * 2_u32.pow(count.clamp(1, 8) - 1)).min(LONGEST_PAUSE);
     let pause = longest.mul_f64(rand::rng().random_range(0.5..=1.0));
     if clock.now() + pause >= deadline {
-        return signs.take_news();
+        return leader_watch.take_change();
     }
-    // Either way the next attempt begins.
-    let _ = clock.timeout(pause, signs.changed()).await;
+    // The next attempt starts after either the timeout or a leadership change.
+    let _ = clock.timeout(pause, leader_watch.changed()).await;
     true
 }
 
-fn give_up(way: &Inner, context: &CallContext, may_have_taken_effect: bool, last: &str) -> Status {
+fn final_error(
+    inner: &Inner,
+    context: &CallContext,
+    may_have_taken_effect: bool,
+    last: &str,
+) -> Status {
     let effect = if may_have_taken_effect {
-        format!("it may have taken effect: retry under the request id {} alone", context.request_id)
+        format!("it may have taken effect: retry only with the request id {}", context.request_id)
     } else {
-        "it was not carried out: retry, here or at another replica".to_owned()
+        "it had no effect: retry on this or another replica".to_owned()
     };
     let message = format!("the leader did not answer in time; {effect} ({last})");
-    if way.api.clock().now() >= context.deadline && may_have_taken_effect {
+    if inner.api.clock().now() >= context.deadline && may_have_taken_effect {
         return Status::deadline_exceeded(message);
     }
-    let leader = way.hint.get(way.api.replica());
+    let leader = inner.hint.get(inner.api.replica());
     let leader = leader.as_ref().and_then(|leader| leader.to_str().ok()).unwrap_or_default();
     let effect = if may_have_taken_effect { EFFECT_UNKNOWN } else { EFFECT_NONE };
     let metadata = [("leader", leader), ("effect", effect)]

@@ -1,4 +1,4 @@
-//! Requests and answers as HTTP.
+//! Reads gRPC requests from HTTP bodies and builds HTTP responses.
 
 use std::future;
 
@@ -10,14 +10,14 @@ use hyper::body::Frame;
 use navarch_proto::frame::PREFIX;
 use tonic::{Status, body::Body};
 
-use super::handler::{Frames, Handled};
+use super::handler::{Frames, UnaryResponse};
 
-/// The largest request, in bytes: the log takes 6 MiB an entry.
+/// The maximum request size in bytes. A log entry can hold up to 6 MiB.
 const MAX_REQUEST: usize = 8 * 1024 * 1024;
-/// Answer metadata: entries that the answer reflects.
+/// The response header that carries the log index that the response reflects.
 pub(crate) const APPLIED_INDEX: &str = "navarch-applied-index";
 
-/// Reads a call's only message, still framed.
+/// Reads the single message of a call, including its gRPC frame prefix.
 pub(crate) async fn read_request(body: Body) -> Result<Bytes, Status> {
     let collected = Limited::new(body, MAX_REQUEST + PREFIX).collect().await;
     let frame = collected.map(http_body_util::Collected::to_bytes).map_err(|error| {
@@ -26,28 +26,28 @@ pub(crate) async fn read_request(body: Body) -> Result<Bytes, Status> {
                 "the message is over the limit of {MAX_REQUEST} bytes"
             ))
         } else {
-            Status::cancelled(format!("the request broke off: {error}"))
+            Status::cancelled(format!("the request was interrupted: {error}"))
         }
     })?;
     match frame.first() {
         Some(0) | None => Ok(frame),
         Some(_) => Err(Status::unimplemented(
-            "compressed gRPC messages are not taken; send them with `grpc-encoding: identity`",
+            "compressed gRPC messages are not supported; send them with `grpc-encoding: identity`",
         )),
     }
 }
 
-/// An answer with one message.
-pub(crate) fn response(Handled { frame, index }: Handled) -> Response<Body> {
-    let frames = [Ok::<_, Status>(Frame::data(frame)), Ok(Frame::trailers(good_end()))];
+/// Builds the HTTP response for a unary call.
+pub(crate) fn response(UnaryResponse { frame, index }: UnaryResponse) -> Response<Body> {
+    let frames = [Ok::<_, Status>(Frame::data(frame)), Ok(Frame::trailers(ok_trailers()))];
     let mut response = open(Body::new(StreamBody::new(tokio_stream::iter(frames))));
     response.headers_mut().insert(APPLIED_INDEX, index.into());
     response
 }
 
-/// An answer with any number of messages.
+/// Builds the HTTP response for a server-streaming call.
 pub(crate) fn stream_response(frames: Frames) -> Response<Body> {
-    // None stands for the end, after which nothing comes; an error is one.
+    // `None` marks the successful end of the stream. An error also ends the stream.
     let items = frames.map(Some).chain(futures::stream::once(future::ready(None)));
     let frames = items.scan(false, |ended, item| {
         if *ended {
@@ -58,11 +58,11 @@ pub(crate) fn stream_response(frames: Frames) -> Response<Body> {
             Some(Err(status)) => {
                 *ended = true;
                 let mut trailers = HeaderMap::new();
-                // A code and plain text always become headers.
+                // A status code and a plain message always convert to valid headers.
                 let _ = status.add_header(&mut trailers);
                 Frame::trailers(trailers)
             }
-            None => Frame::trailers(good_end()),
+            None => Frame::trailers(ok_trailers()),
         };
         future::ready(Some(Ok::<_, Status>(frame)))
     });
@@ -76,7 +76,7 @@ fn open(body: Body) -> Response<Body> {
     response
 }
 
-fn good_end() -> HeaderMap {
+fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
     trailers
@@ -86,9 +86,8 @@ fn good_end() -> HeaderMap {
 mod tests {
     use super::*;
 
-    /// Without it a watch would go on after its error, or end without saying how.
     #[tokio::test]
-    async fn a_stream_ends_with_its_first_error_or_well() {
+    async fn stream_ends_with_first_error_or_ok_status() {
         let good = || Ok(Bytes::from_static(b"m"));
         let table = [
             (vec![good(), good()], 2, "0"),

@@ -1,11 +1,11 @@
-//! The deadline that a gRPC client sends along.
+//! Parses the `grpc-timeout` request header.
 
 use std::time::Duration;
 
 use http::HeaderValue;
 use tonic::Status;
 
-/// At most eight digits and a unit, as the gRPC specification says.
+/// Parses a timeout of at most eight digits and a unit, as defined by the gRPC specification.
 pub(crate) fn parse_timeout(value: &HeaderValue) -> Result<Duration, Status> {
     let parsed = value.to_str().ok().and_then(|text| {
         let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -33,9 +33,8 @@ pub(crate) fn parse_timeout(value: &HeaderValue) -> Result<Duration, Status> {
 mod tests {
     use super::*;
 
-    /// Without it a malformed deadline would be taken for none, or overflow.
     #[test]
-    fn timeouts_are_read_as_grpc_writes_them() {
+    fn grpc_timeout_is_parsed_and_malformed_values_are_rejected() {
         let table = [
             ("1H", Some(Duration::from_secs(3_600))),
             ("99999999S", Some(Duration::from_secs(99_999_999))),

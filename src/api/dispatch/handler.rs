@@ -1,4 +1,4 @@
-//! Handlers as the rest of the API calls them: bytes in, bytes out.
+//! Type-erased handlers that take and return encoded messages.
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, future::BoxFuture, stream::BoxStream};
@@ -8,32 +8,32 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// How a method is carried out.
+/// The function that implements an RPC method.
 #[derive(Clone, Copy)]
 pub(crate) enum Handler {
-    /// One message each way.
+    /// One request and one response.
     Unary(Unary),
-    /// One message there, any number back.
+    /// One request and a stream of responses.
     Streaming(Streaming),
 }
 
-/// Takes a call and its framed message.
-pub(crate) type Unary = fn(Call, Bytes) -> BoxFuture<'static, Result<Handled, Status>>;
-/// Takes a call and its framed message; answers framed messages.
+/// A unary handler, which takes the call and its framed request.
+pub(crate) type Unary = fn(Call, Bytes) -> BoxFuture<'static, Result<UnaryResponse, Status>>;
+/// A streaming handler, which takes the call and its framed request and returns framed responses.
 pub(crate) type Streaming = fn(Call, Bytes) -> BoxFuture<'static, Result<Frames, Status>>;
 
-/// A unary answer.
-pub(crate) struct Handled {
+/// The response of a unary call.
+pub(crate) struct UnaryResponse {
     /// The framed message.
     pub frame: Bytes,
-    /// The log index that it reflects.
+    /// The log index that the response reflects.
     pub index: u64,
 }
 
-/// A streamed answer: framed messages, or how it ended early.
+/// A stream of framed responses, which may end with an error.
 pub(crate) type Frames = BoxStream<'static, Result<Bytes, Status>>;
 
-/// Makes a [`Handler`] of an async function of a [`Call`] and a request.
+/// Wraps an async function of a [`Call`] and a request as a unary [`Handler`].
 macro_rules! unary {
     ($handler:path) => {
         $crate::dispatch::handler::Handler::Unary(|call, frame| {
@@ -42,7 +42,7 @@ macro_rules! unary {
     };
 }
 
-/// The same for a function that answers a stream.
+/// Wraps an async function that returns a stream of messages as a streaming handler.
 macro_rules! streaming {
     ($handler:path) => {
         $crate::dispatch::handler::Handler::Streaming(|call, frame| {
@@ -51,7 +51,8 @@ macro_rules! streaming {
     };
 }
 
-/// The same for a function that answers a stream of frames, each of any number of messages.
+/// Wraps an async function that returns already framed chunks, each with any number of messages, as
+/// a streaming handler.
 macro_rules! frames {
     ($handler:path) => {
         $crate::dispatch::handler::Handler::Streaming(|call, frame| {
@@ -67,14 +68,14 @@ pub(crate) async fn answer<Q, R, F>(
     call: Call,
     frame: Bytes,
     handler: impl FnOnce(Call, Q) -> F,
-) -> Result<Handled, Status>
+) -> Result<UnaryResponse, Status>
 where
     Q: Message + Default,
     R: Message,
     F: Future<Output = Result<Answer<R>, Status>>,
 {
     let answer = handler(call, decode(frame)?).await?;
-    Ok(Handled { frame: encode(&answer.message)?, index: answer.index })
+    Ok(UnaryResponse { frame: encode(&answer.message)?, index: answer.index })
 }
 
 /// Runs a streaming `handler` on the request in `frame`.
@@ -96,7 +97,7 @@ where
     answer_frames(call, frame, frames).await
 }
 
-/// Runs a `handler` that makes frames itself on the request in `frame`.
+/// Runs a `handler` that frames its responses itself on the request in `frame`.
 pub(crate) async fn answer_frames<Q, F, S>(
     call: Call,
     frame: Bytes,
@@ -112,7 +113,9 @@ where
 
 fn decode<Q: Message + Default>(frame: Bytes) -> Result<Q, Status> {
     frame::decode(frame).map_err(|problem| {
-        Status::invalid_argument(format!("the body is not a message of this method: {problem}"))
+        Status::invalid_argument(format!(
+            "the body is not a valid request for this method: {problem}"
+        ))
     })
 }
 
@@ -120,7 +123,7 @@ fn encode(message: &impl Message) -> Result<Bytes, Status> {
     frame::encode(message).map_err(|bytes| {
         let limit = frame::MAX_MESSAGE;
         Status::resource_exhausted(format!(
-            "the answer takes {bytes} bytes and the limit is {limit}; ask for less in one call"
+            "the response is {bytes} bytes and the limit is {limit}; request less data per call"
         ))
     })
 }

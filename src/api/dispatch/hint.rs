@@ -3,14 +3,15 @@ use std::sync::{Mutex, PoisonError};
 use http::HeaderValue;
 use navarch_cluster::{Replica, ReplicaId};
 
-/// Where clients reach the leader: looked up once a leader, and put on every answer.
+/// Caches the leader's API address, which is added to every response. The address is looked up once
+/// per leader.
 #[derive(Debug, Default)]
 pub(crate) struct LeaderHint {
     known: Mutex<Option<(ReplicaId, HeaderValue)>>,
 }
 
 impl LeaderHint {
-    /// The public address of the present leader, if one is known and has one.
+    /// Returns the current leader's public address, if the leader is known and has one.
     pub(crate) fn get(&self, replica: &Replica) -> Option<HeaderValue> {
         let leader = replica.leadership().borrow().leader?;
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);

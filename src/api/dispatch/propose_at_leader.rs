@@ -8,8 +8,8 @@ use navarch_proto::{
 use prost::Message;
 use tonic::Code;
 
-/// Has the leader put a short `message` into the log, by a path that is no method of a public service. An error says why the log may
-/// not have it.
+/// Sends a short internal `message` to the leader to be recorded in the log. On error, the message
+/// may not have been recorded.
 pub(crate) async fn tell_leader(
     replica: &Replica,
     call: RelayedCall,
@@ -23,7 +23,7 @@ pub(crate) async fn tell_leader(
 
 fn check(answer: Bytes) -> Result<(), String> {
     let answer = RelayedAnswer::decode(answer);
-    let answer = answer.map_err(|error| format!("the leader's answer: {error}"))?;
+    let answer = answer.map_err(|error| format!("cannot decode the leader's response: {error}"))?;
     if answer.code == i32::from(Code::Ok) { Ok(()) } else { Err(answer.message) }
 }
 
@@ -31,9 +31,8 @@ fn check(answer: Bytes) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    /// Without it what a leader refuses would count as written, and be missing from the journal without a word.
     #[test]
-    fn a_refusal_is_no_success() {
+    fn leader_rejection_is_returned_as_an_error() {
         let refused = RelayedAnswer {
             code: Code::Unavailable.into(),
             message: "this replica does not lead".to_owned(),

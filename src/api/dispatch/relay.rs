@@ -16,7 +16,7 @@ use prost::Message as _;
 use tonic::{Code, Status};
 
 use super::{
-    handler::{Handled, Handler},
+    handler::{Handler, UnaryResponse},
     routes::{self, RouteTarget},
 };
 use crate::{
@@ -27,24 +27,24 @@ use crate::{
     errors::take_effect,
 };
 
-/// The leader's end of relayed calls: they arrive on the peer port, admitted by the replica that relays
-/// them, and meet the same handlers as a call from outside.
+/// The leader's side of forwarded calls. They arrive on the peer port, already authenticated by the
+/// forwarding replica, and run the same handlers as direct calls.
 #[derive(Default)]
 pub struct RelayedCalls {
-    /// Set once the API exists, which needs the replica that this is a part of.
+    /// Set late, because the API depends on the replica, which owns this handler.
     ready: OnceLock<Arc<Api>>,
 }
 
 impl RelayedCalls {
-    /// Opens for calls; before that they are refused as not carried out.
+    /// Starts accepting calls. Until then, calls are rejected as having had no effect.
     pub fn connect(&self, api: Arc<Api>) {
-        // A second call would mean a second composition root; the first stays.
+        // The server is assembled only once, so a second call is ignored.
         let _ = self.ready.set(api);
     }
 
-    async fn carry_out(&self, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
+    async fn handle(&self, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
         let Some(api) = self.ready.get() else {
-            return not_carried_out("this replica is starting");
+            return no_effect("this replica is starting");
         };
         if call.path == deliveries::PATH {
             return mark_delivered(api, call.frame, timeout).await;
@@ -55,15 +55,16 @@ impl RelayedCalls {
         if call.path == denied_calls::PATH {
             return record_refusals(api, call, timeout).await;
         }
-        let route = routes::find(&call.path).filter(|route| route.place != RouteTarget::Here);
+        let route = routes::find(&call.path).filter(|route| route.target != RouteTarget::Here);
         let Some((route, Handler::Unary(handler))) = route.map(|route| (route, route.handler))
         else {
             return not_relayed(&call);
         };
         let deadline = api.clock().now() + timeout;
-        // One that was just elected may not know the newest tokens yet.
+        // A newly elected leader may not have applied the latest tokens yet, so wait before
+        // authorizing.
         if !leads(api, timeout).await {
-            return not_carried_out("this replica does not lead");
+            return no_effect("this replica is not the leader");
         }
         let checked = principal(api, &call).and_then(|principal| {
             if !route.admits(&principal) {
@@ -73,7 +74,7 @@ impl RelayedCalls {
                     call.path
                 )));
             }
-            route.check_reach(&principal, &api.store, &call.frame)?;
+            route.check_scope(&principal, &api.store, &call.frame)?;
             Ok(principal)
         });
         let context = match checked {
@@ -81,7 +82,7 @@ impl RelayedCalls {
             Err(status) => return failed(status),
         };
         match handler(Call { api: Arc::clone(api), context }, call.frame).await {
-            Ok(Handled { frame, index }) => {
+            Ok(UnaryResponse { frame, index }) => {
                 RelayedAnswer { frame, applied_index: index, ..RelayedAnswer::default() }
             }
             Err(status) => failed(status),
@@ -93,18 +94,22 @@ impl RelayedCalls {
 impl RelayHandler for RelayedCalls {
     async fn relayed(&self, _from: ReplicaId, body: Bytes, timeout: Duration) -> Bytes {
         let answer = match RelayedCall::decode(body) {
-            Ok(call) => self.carry_out(call, timeout).await,
-            Err(error) => failed(Status::internal(format!("a relayed call: {error}"))),
+            Ok(call) => self.handle(call, timeout).await,
+            Err(error) => {
+                failed(Status::internal(format!("cannot decode a forwarded call: {error}")))
+            }
         };
         Bytes::from(answer.encode_to_vec())
     }
 }
 
-/// Notes what another replica handed to an agent.
+/// Records a command delivery that another replica reported.
 async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAnswer {
     let mark = match frame::decode(frame) {
         Ok(mark) => mark,
-        Err(problem) => return failed(Status::internal(format!("a delivery: {problem}"))),
+        Err(problem) => {
+            return failed(Status::internal(format!("cannot decode a delivery record: {problem}")));
+        }
     };
     match deliveries::propose(&api.store, mark, timeout).await {
         Ok(()) => RelayedAnswer::default(),
@@ -112,19 +117,23 @@ async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAn
     }
 }
 
-/// Notes that calls were refused at another replica.
+/// Records authentication failures that another replica reported.
 async fn record_refusals(api: &Api, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
     let record = match frame::decode(call.frame) {
         Ok(record) => record,
-        Err(problem) => return failed(Status::internal(format!("refusals: {problem}"))),
+        Err(problem) => {
+            return failed(Status::internal(format!(
+                "cannot decode an authentication failure report: {problem}"
+            )));
+        }
     };
     match denied_calls::propose(&api.store, record, timeout).await {
         Ok(()) => RelayedAnswer::default(),
-        Err(problem) => not_carried_out(&problem),
+        Err(problem) => no_effect(&problem),
     }
 }
 
-/// Notes what somebody did to the group at another replica.
+/// Records an administrative action that was performed on another replica.
 async fn record_administration(
     api: &Arc<Api>,
     call: RelayedCall,
@@ -132,28 +141,33 @@ async fn record_administration(
 ) -> RelayedAnswer {
     let record = match frame::decode(call.frame.clone()) {
         Ok(record) => record,
-        Err(problem) => return failed(Status::internal(format!("an administration: {problem}"))),
+        Err(problem) => {
+            return failed(Status::internal(format!(
+                "cannot decode an administration record: {problem}"
+            )));
+        }
     };
-    let told = async {
+    let recorded = async {
         let context = context(api, principal(api, &call)?, &call, timeout);
         administration::propose(&Call { api: Arc::clone(api), context }, record).await
     };
-    told.await.map_or_else(failed, |()| RelayedAnswer::default())
+    recorded.await.map_or_else(failed, |()| RelayedAnswer::default())
 }
 
-/// Whoever the replica that relays a call has admitted, unless that is over since.
+/// Returns the principal that the forwarding replica authenticated. Fails if its token is no longer
+/// valid.
 fn principal(api: &Api, call: &RelayedCall) -> Result<Principal, Status> {
     let fleet = || (api.store.view().fleet, LogTime::from_ms(api.store.log_time_ms()));
     let principal = Principal::relayed(&call.principal, fleet);
     principal.map(|principal| principal.by_old_secret(call.by_old_secret)).ok_or_else(|| {
         Status::unauthenticated(format!(
-            "{:?} is admitted no more: its token was revoked, or has expired",
+            "{:?} is no longer authorized: its token was revoked, or has expired",
             call.principal
         ))
     })
 }
 
-/// What a relayed call is carried out with.
+/// Builds the call context of a forwarded call.
 fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duration) -> CallContext {
     CallContext {
         principal,
@@ -166,11 +180,12 @@ fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duratio
     }
 }
 
-/// Whether this replica leads, after waiting for a session that is just opening.
+/// Returns whether this replica is the leader, after waiting for a leader session that is still
+/// opening.
 async fn leads(api: &Api, timeout: Duration) -> bool {
     let mut leadership_states = api.store.leadership_states();
     let leadership = api.replica().leadership();
-    // Raft knows of a new leader a little before its session does.
+    // Raft reports the election slightly before the leader session starts to open.
     let opening = |leadership_state: &LeadershipState| match leadership_state {
         LeadershipState::Leading { .. } => false,
         LeadershipState::Opening => true,
@@ -182,10 +197,10 @@ async fn leads(api: &Api, timeout: Duration) -> bool {
 }
 
 fn not_relayed(call: &RelayedCall) -> RelayedAnswer {
-    failed(Status::internal(format!("{} is not relayed", call.path)))
+    failed(Status::internal(format!("{} cannot be forwarded", call.path)))
 }
 
-fn not_carried_out(reason: &str) -> RelayedAnswer {
+fn no_effect(reason: &str) -> RelayedAnswer {
     RelayedAnswer {
         code: Code::Unavailable.into(),
         message: reason.to_owned(),

@@ -1,4 +1,4 @@
-//! The table of methods.
+//! The method table, which defines how each RPC is authorized and where it runs.
 
 use bytes::Bytes;
 use navarch_proto::api::{
@@ -16,71 +16,75 @@ use crate::{
     agent,
     auth::{
         principal::Principal,
-        scope::{Concerns, Reach, check_node, subject},
+        scope::{HasSubject, ScopeRule, check_node, subject},
     },
     cluster, operator,
 };
 
 use RouteTarget::{Here, Leader, LeaderIfAny};
 
-/// Where a call is carried out.
+/// The replica on which a method runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RouteTarget {
-    /// By the leader; another replica relays it.
+    /// Runs on the leader. Followers forward the call.
     Leader,
-    /// By the leader if there is one, else by the replica that got it: status must not need a quorum.
+    /// Runs on the leader if there is one, and otherwise locally, because status calls must work
+    /// without a quorum.
     LeaderIfAny,
-    /// By the replica that got it.
+    /// Runs on the replica that received the call.
     Here,
 }
 
-/// One method.
+/// The routing and authorization rules of one RPC method.
 #[derive(Clone, Copy)]
 pub(crate) struct Route {
-    pub place: RouteTarget,
-    /// Admits the token of agents.
+    pub target: RouteTarget,
+    /// Whether agent credentials may call the method.
     pub agents: bool,
-    /// What a named token has to admit to at least.
+    /// The minimum role that a named token needs.
     pub role: TokenRole,
-    /// What that means for a token of some pools.
-    pub reach: Reach,
-    /// The level of the group that a request needs. A leader of an earlier release would drop what it does not know.
+    /// How the method is authorized for a token that is scoped to some pools.
+    pub scope_rule: ScopeRule,
+    /// Returns the feature level that a request needs. A leader of an earlier release would
+    /// silently drop unknown fields.
     pub level: fn(&Bytes) -> u32,
-    /// May take long, since it goes through all of the fleet.
+    /// Whether the method scans the whole fleet and may therefore be slow.
     pub scans: bool,
     pub handler: Handler,
 }
 
-/// A method for operators.
-const fn at(place: RouteTarget, handler: Handler) -> Route {
-    let (role, reach) = (TokenRole::Operator, Reach::Fleet);
-    Route { place, agents: false, role, reach, level: |_| 0, scans: false, handler }
+/// Returns a route that requires the operator role and fleet-wide scope.
+const fn at(target: RouteTarget, handler: Handler) -> Route {
+    let (role, scope_rule) = (TokenRole::Operator, ScopeRule::Fleet);
+    Route { target, agents: false, role, scope_rule, level: |_| 0, scans: false, handler }
 }
 
 impl Route {
-    /// A person who speaks for a machine can have it replaced.
+    /// Marks an agent method. Named tokens need the admin role, because acting as a node can get
+    /// the node replaced.
     const fn for_agents(self) -> Self {
         Self {
             agents: true,
             role: TokenRole::Admin,
-            reach: Reach::Node { registers: false },
+            scope_rule: ScopeRule::Node { registers: false },
             ..self
         }
     }
 
-    /// It makes a node known.
+    /// Marks an agent method that also accepts unregistered nodes.
     const fn for_new_nodes(self) -> Self {
-        Self { reach: Reach::Node { registers: true }, ..self.for_agents() }
+        Self { scope_rule: ScopeRule::Node { registers: true }, ..self.for_agents() }
     }
 
-    /// It reads, by [`Call::view`](crate::call::Call::view) alone.
+    /// Marks a read-only method. Its handler must read only through
+    /// [`Call::view`](crate::call::Call::view), which applies the token's scope.
     const fn for_viewers(self) -> Self {
-        Self { role: TokenRole::Viewer, reach: Reach::View, ..self }
+        Self { role: TokenRole::Viewer, scope_rule: ScopeRule::View, ..self }
     }
 
-    /// It changes what `Q` names, and nothing beside.
-    const fn for_pools<Q: Concerns>(self) -> Self {
-        Self { reach: Reach::Subject(subject::<Q>), ..self }
+    /// Marks a method that changes only the subject of its request `Q`.
+    const fn for_pools<Q: HasSubject>(self) -> Self {
+        Self { scope_rule: ScopeRule::Subject(subject::<Q>), ..self }
     }
 
     const fn for_agents_as_well(self) -> Self {
@@ -99,8 +103,9 @@ impl Route {
         Self { scans: true, ..self }
     }
 
-    /// Refuses what belongs to another pool, in the same words as what is not there.
-    pub(crate) fn check_reach(
+    /// Checks that the request is within the caller's scope. An object in another pool gets the
+    /// same error as a missing one.
+    pub(crate) fn check_scope(
         self,
         principal: &Principal,
         store: &FleetStore,
@@ -110,7 +115,7 @@ impl Route {
             return Ok(());
         }
         let fleet = &store.view().fleet;
-        if let Reach::Node { registers } = self.reach {
+        if let ScopeRule::Node { registers } = self.scope_rule {
             return check_node(principal, fleet, frame, registers);
         }
         let scope = principal.scope();
@@ -118,19 +123,19 @@ impl Route {
             let names: Vec<_> = scope.pools().iter().map(ToString::to_string).collect();
             names.join(", ")
         };
-        match self.reach {
-            Reach::View | Reach::Node { .. } => Ok(()),
-            // An agent that asks who it is.
+        match self.scope_rule {
+            ScopeRule::View | ScopeRule::Node { .. } => Ok(()),
+            // This case covers an agent that calls `WhoAmI`.
             _ if scope.is_all() => Ok(()),
-            Reach::Fleet => Err(Status::permission_denied(format!(
-                "{} may do that in pool {} only, and this concerns the whole fleet",
+            ScopeRule::Fleet => Err(Status::permission_denied(format!(
+                "{} is limited to pool {}, and this call affects the whole fleet",
                 principal.name(),
                 pools()
             ))),
-            Reach::Subject(subject) => match subject(frame)? {
+            ScopeRule::Subject(subject) => match subject(frame)? {
                 subject if fleet.pool_of(&subject).is_some_and(|pool| scope.has(pool)) => Ok(()),
                 subject => Err(Status::not_found(format!(
-                    "there is no {subject} in pool {}, which is all that {} has",
+                    "there is no {subject} in pool {}, to which {} is limited",
                     pools(),
                     principal.name()
                 ))),
@@ -138,17 +143,18 @@ impl Route {
         }
     }
 
-    /// Whether the journal tells from where it was called; agents call too often for that, and always from their machines.
-    pub(crate) fn tells_origin(self) -> bool {
-        !matches!(self.reach, Reach::Node { registers: false })
+    /// Returns whether the event log records the caller's address. Routine agent calls are
+    /// excluded, because they are frequent and always come from the node.
+    pub(crate) fn records_origin(self) -> bool {
+        !matches!(self.scope_rule, ScopeRule::Node { registers: false })
     }
 
-    /// Whether it makes a node known.
+    /// Returns whether the method registers a node.
     pub(crate) fn registers(self) -> bool {
-        matches!(self.reach, Reach::Node { registers: true })
+        matches!(self.scope_rule, ScopeRule::Node { registers: true })
     }
 
-    /// Whether `principal` may call it.
+    /// Returns whether `principal` may call the method.
     pub(crate) fn admits(self, principal: &Principal) -> bool {
         match principal {
             Principal::Agent
@@ -162,18 +168,19 @@ impl Route {
     }
 }
 
-/// The route of a gRPC path; none for what is not ours (reflection, health).
+/// Returns the route for a gRPC path, or `None` if it is not a Navarch method (such as reflection
+/// or health).
 pub(crate) fn find(path: &str) -> Option<Route> {
     let (service, method) = path.strip_prefix("/navarch.")?.split_once('/')?;
     match service {
-        "ControlPlaneService" => of_agents_and_machines(method),
-        "OperatorService" => of_operators(method),
-        "ReplicaService" => of_replicas(method),
+        "ControlPlaneService" => control_plane_route(method),
+        "OperatorService" => operator_route(method),
+        "ReplicaService" => replica_route(method),
         _ => None,
     }
 }
 
-fn of_agents_and_machines(method: &str) -> Option<Route> {
+fn control_plane_route(method: &str) -> Option<Route> {
     Some(match method {
         "RegisterNode" => at(Leader, unary!(agent::register_node)).for_new_nodes(),
         "ReportHealth" => at(Leader, unary!(agent::report_health)).for_agents(),
@@ -193,7 +200,7 @@ fn of_agents_and_machines(method: &str) -> Option<Route> {
     })
 }
 
-fn of_operators(method: &str) -> Option<Route> {
+fn operator_route(method: &str) -> Option<Route> {
     Some(match method {
         "ListBreakers" => at(Here, unary!(operator::list_breakers)).for_viewers(),
         "OverrideBreaker" => {
@@ -220,7 +227,8 @@ fn of_operators(method: &str) -> Option<Route> {
         "ReportPoolMetrics" => at(Leader, unary!(operator::report_pool_metrics))
             .for_pools::<ReportPoolMetricsRequest>(),
         "CreateToken" => at(Leader, unary!(operator::create_token)).for_admins().above_level(|_| 1),
-        // Everybody may change the secret of their own token; the handler holds others to it.
+        // Any caller may rotate its own token. The handler requires the admin role for other
+        // tokens.
         "RotateToken" => {
             at(Leader, unary!(operator::rotate_token)).for_viewers().above_level(|_| 1)
         }
@@ -254,7 +262,7 @@ fn of_operators(method: &str) -> Option<Route> {
     })
 }
 
-fn of_replicas(method: &str) -> Option<Route> {
+fn replica_route(method: &str) -> Option<Route> {
     Some(match method {
         "AddReplica" => at(Leader, unary!(cluster::add_replica)).for_admins(),
         "PromoteReplica" => at(Leader, unary!(cluster::promote_replica)).for_admins(),
@@ -274,9 +282,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a new method would be reachable past the gate's table, or not at all.
     #[test]
-    fn every_method_has_a_route() {
+    fn every_rpc_method_has_a_route() {
         let pool = DescriptorPool::decode(navarch_proto::DESCRIPTORS).unwrap();
         let methods: Vec<String> = pool
             .services()

@@ -1,4 +1,5 @@
-//! This program, for the agents of new machines: `GET /v1/program?arch=x86_64`, with any token of the group.
+//! Serves the Navarch binary to new instances at `GET /v1/program?arch=x86_64`. Any token of the
+//! group is accepted.
 
 use std::{env::consts::ARCH, io, sync::Arc};
 
@@ -16,41 +17,42 @@ use serde::Deserialize;
 use tokio::{fs::File, io::AsyncReadExt as _, sync::Semaphore};
 use tonic::Status;
 
-use crate::auth::authorizer::TokenGate;
+use crate::auth::authorizer::TokenAuthorizer;
 
-/// What this process runs, also after the file was replaced by a newer one.
-const PROGRAM: &str = "/proc/self/exe";
-/// Machines that get it at once: a new fleet must not take the network from the group.
-const AT_ONCE: usize = 8;
-/// Bytes read at once.
+/// The path of the running binary, which stays valid even if the file is replaced on disk.
+const BINARY_PATH: &str = "/proc/self/exe";
+/// The maximum number of concurrent downloads, so that a new fleet cannot saturate the group's
+/// network.
+const MAX_DOWNLOADS: usize = 8;
+/// The size of each read, in bytes.
 const CHUNK: usize = 256 * 1_024;
 
-struct Program {
-    gate: Arc<TokenGate>,
-    turns: Arc<Semaphore>,
+struct BinaryServer {
+    gate: Arc<TokenAuthorizer>,
+    permits: Arc<Semaphore>,
 }
 
 #[derive(Deserialize)]
-struct Wanted {
+struct DownloadParams {
     #[serde(default)]
     arch: String,
 }
 
-/// The route to this program.
-pub fn program(gate: Arc<TokenGate>) -> Router {
-    let state = Arc::new(Program { gate, turns: Arc::new(Semaphore::new(AT_ONCE)) });
+/// Returns the route that serves the running binary.
+pub fn program(gate: Arc<TokenAuthorizer>) -> Router {
+    let state = Arc::new(BinaryServer { gate, permits: Arc::new(Semaphore::new(MAX_DOWNLOADS)) });
     Router::new().route("/v1/program", get(send)).with_state(state)
 }
 
 async fn send(
-    State(program): State<Arc<Program>>,
+    State(program): State<Arc<BinaryServer>>,
     parts: Parts,
-    Query(wanted): Query<Wanted>,
+    Query(params): Query<DownloadParams>,
 ) -> Response<Body> {
     if let Err(status) = program.gate.admit_any(&parts.headers) {
         return program.gate.refuse(&parts, status).await;
     }
-    match open(&program, &wanted).await {
+    match open(&program, &params).await {
         Ok((length, body)) => {
             let kind = (header::CONTENT_TYPE, "application/octet-stream".to_owned());
             ([kind, (header::CONTENT_LENGTH, length.to_string())], Body::from_stream(body))
@@ -61,27 +63,28 @@ async fn send(
 }
 
 async fn open(
-    program: &Program,
-    wanted: &Wanted,
+    program: &BinaryServer,
+    params: &DownloadParams,
 ) -> Result<(u64, impl Stream<Item = io::Result<Bytes>> + Send + use<>), Status> {
-    if !wanted.arch.is_empty() && wanted.arch != ARCH {
+    if !params.arch.is_empty() && params.arch != ARCH {
         return Err(Status::not_found(format!(
-            "this replica runs on {ARCH}, and has no program for {}; set agent_package of the pool to a package for it",
-            wanted.arch
+            "this replica runs on {ARCH} and has no binary for {}; set the pool's agent_package \
+             to a package for that architecture",
+            params.arch
         )));
     }
-    let turn = Arc::clone(&program.turns).try_acquire_owned().map_err(|_| {
+    let permit = Arc::clone(&program.permits).try_acquire_owned().map_err(|_| {
         Status::unavailable(format!(
-            "{AT_ONCE} machines get the program now; ask again in a moment"
+            "{MAX_DOWNLOADS} downloads of the binary are already in progress; retry shortly"
         ))
     })?;
-    let unreadable = |error: io::Error| Status::internal(format!("{PROGRAM}: {error}"));
-    let file = File::open(PROGRAM).await.map_err(unreadable)?;
+    let unreadable = |error: io::Error| Status::internal(format!("{BINARY_PATH}: {error}"));
+    let file = File::open(BINARY_PATH).await.map_err(unreadable)?;
     let length = file.metadata().await.map_err(unreadable)?.len();
-    let chunks = stream::try_unfold((file, turn), |(mut file, turn)| async {
+    let chunks = stream::try_unfold((file, permit), |(mut file, permit)| async {
         let mut chunk = BytesMut::with_capacity(CHUNK);
         let read = file.read_buf(&mut chunk).await?;
-        Ok((read > 0).then(|| (chunk.freeze(), (file, turn))))
+        Ok((read > 0).then(|| (chunk.freeze(), (file, permit))))
     });
     Ok((length, chunks))
 }

@@ -1,4 +1,4 @@
-//! The journal for browsers: `GET /v1/events` as server-sent events (WHATWG HTML, section 9.2).
+//! Serves the event log at `GET /v1/events` as server-sent events (WHATWG HTML, section 9.2).
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -20,45 +20,46 @@ use serde::Deserialize;
 use tonic::Status;
 
 use crate::{
-    auth::authorizer::TokenGate,
+    auth::authorizer::TokenAuthorizer,
     call::{Api, Call},
     operator,
 };
 
-/// What calls like this one are counted as.
+/// The RPC method under which stream requests are authorized and counted.
 const METHOD: &str = "/navarch.OperatorService/WatchEvents";
-/// How a browser tells the last event that it saw when it comes back.
+/// The header in which a reconnecting browser sends the id of the last event it received.
 const LAST_EVENT_ID: &str = "last-event-id";
-/// Proxies end connections on which nothing passes, often after a minute; the specification advises a comment every
-/// 15 s or so.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
+/// The keep-alive interval. Proxies often close a connection after an idle minute, and the
+/// specification recommends a comment about every 15 s.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
-/// What a stream of events needs.
+/// State shared by all event streams.
 struct Events {
     api: Arc<Api>,
-    gate: Arc<TokenGate>,
+    gate: Arc<TokenAuthorizer>,
     descriptor: MessageDescriptor,
 }
 
 /// The parameters of `GET /v1/events`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Wanted {
-    /// Only events after this index; absent: only new ones.
+struct StreamParams {
+    /// Returns only events after this index. If absent, only new events are returned.
     since: Option<u64>,
-    /// Only events about this subject, as `node/<id>` or a bare id.
+    /// Returns only events about this subject, given as `node/<id>` or a bare id.
     #[serde(default)]
     subject: String,
 }
 
-/// `GET /v1/events?since=INDEX&subject=ID` with the operator's token: each event of the journal as its index, its kind,
-/// and JSON with the names of its message. A browser that reconnects goes on where it was.
+/// Returns the route for `GET /v1/events?since=INDEX&subject=ID`, which requires an operator token.
+/// Each event is sent with its index, its kind and its message as JSON. A browser that reconnects
+/// resumes after the last event it received.
 ///
 /// # Errors
 ///
-/// If the built-in descriptors do not know the message.
-pub fn event_stream(api: Arc<Api>, gate: Arc<TokenGate>) -> Result<Router, Status> {
-    let unknown = || Status::internal("the descriptors do not know navarch.FleetEvent");
+/// Fails if the built-in protobuf descriptors lack the event message.
+pub fn event_stream(api: Arc<Api>, gate: Arc<TokenAuthorizer>) -> Result<Router, Status> {
+    let unknown = || Status::internal("the protobuf descriptors do not contain navarch.FleetEvent");
     let pool = DescriptorPool::decode(navarch_proto::DESCRIPTORS);
     let pool = pool.map_err(|error| Status::internal(error.to_string()))?;
     let descriptor = pool.get_message_by_name("navarch.FleetEvent").ok_or_else(unknown)?;
@@ -69,12 +70,12 @@ pub fn event_stream(api: Arc<Api>, gate: Arc<TokenGate>) -> Result<Router, Statu
 async fn watch(
     State(events): State<Arc<Events>>,
     headers: HeaderMap,
-    wanted: Result<Query<Wanted>, axum::extract::rejection::QueryRejection>,
+    params: Result<Query<StreamParams>, axum::extract::rejection::QueryRejection>,
 ) -> Response<Body> {
     let opened = async {
-        let Query(wanted) =
-            wanted.map_err(|refused| Status::invalid_argument(refused.body_text()))?;
-        open(&events, &headers, wanted).await
+        let Query(params) =
+            params.map_err(|refused| Status::invalid_argument(refused.body_text()))?;
+        open(&events, &headers, params).await
     };
     match opened.await {
         Ok(body) => (
@@ -86,28 +87,30 @@ async fn watch(
     }
 }
 
-async fn open(events: &Events, headers: &HeaderMap, wanted: Wanted) -> Result<Body, Status> {
+async fn open(events: &Events, headers: &HeaderMap, params: StreamParams) -> Result<Body, Status> {
     let context = events.gate.admit_headers(METHOD, headers)?;
     let call = Call { api: Arc::clone(&events.api), context };
     let since = match headers.get(LAST_EVENT_ID) {
-        None => wanted.since,
+        None => params.since,
         Some(given) => {
             let index = given.to_str().ok().and_then(|text| text.parse().ok());
             Some(index.ok_or_else(|| {
-                Status::invalid_argument(format!("{LAST_EVENT_ID}: {given:?} is no event's index"))
+                Status::invalid_argument(format!(
+                    "{LAST_EVENT_ID}: {given:?} is not an event index"
+                ))
             })?)
         }
     };
     let request =
-        WatchEventsRequest { since, subject: wanted.subject, ..WatchEventsRequest::default() };
+        WatchEventsRequest { since, subject: params.subject, ..WatchEventsRequest::default() };
     let watched = operator::watch_events(call, request).await?;
     let descriptor = events.descriptor.clone();
-    let told = watched.map(move |event| text(event, &descriptor));
+    let encoded = watched.map(move |event| text(event, &descriptor));
     let clock = events.api.clock().clone();
-    Ok(Body::from_stream(with_signs_of_life(told, clock).map(Ok::<_, Infallible>)))
+    Ok(Body::from_stream(with_keep_alive(encoded, clock).map(Ok::<_, Infallible>)))
 }
 
-/// One event as the specification wants it. The last one says why there are no more.
+/// Encodes a fleet event as a server-sent event. An error becomes a final `error` event.
 fn text(event: Result<FleetEvent, Status>, descriptor: &MessageDescriptor) -> Bytes {
     let event = event.and_then(|event| {
         let json = navarch_connect::json(event.encode_to_vec().into(), descriptor)?;
@@ -125,17 +128,17 @@ fn text(event: Result<FleetEvent, Status>, descriptor: &MessageDescriptor) -> By
     }
 }
 
-/// Puts a comment wherever nothing was told for a while.
-fn with_signs_of_life(
-    told: impl Stream<Item = Bytes> + Send,
+/// Inserts a keep-alive comment whenever the stream has been idle for a while.
+fn with_keep_alive(
+    encoded: impl Stream<Item = Bytes> + Send,
     clock: Clock,
 ) -> impl Stream<Item = Bytes> + Send {
-    let told = Box::pin(told);
-    stream::unfold((told, clock), |(mut told, clock)| async {
-        let next = match clock.timeout(SIGN_OF_LIFE, told.next()).await {
+    let encoded = Box::pin(encoded);
+    stream::unfold((encoded, clock), |(mut encoded, clock)| async {
+        let next = match clock.timeout(KEEP_ALIVE_INTERVAL, encoded.next()).await {
             Ok(next) => next?,
             Err(_) => Bytes::from_static(b": nothing new\n\n"),
         };
-        Some((next, (told, clock)))
+        Some((next, (encoded, clock)))
     })
 }

@@ -8,21 +8,22 @@ use axum::{
     routing::get,
 };
 
-use crate::{auth::authorizer::TokenGate, call::Api, metrics::registry};
+use crate::{auth::authorizer::TokenAuthorizer, call::Api, metrics::registry};
 
-/// A replica that cannot confirm within this time that it is up to date is not ready; two failed probes
-/// stay below the two seconds after which a cut-off follower must say so.
+/// A replica is not ready if it cannot confirm within this time that it is up to date. Two failed
+/// probes fit within the two seconds in which a partitioned follower must report itself not ready.
 const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// `/healthz` (this process runs), `/readyz` (it can serve an up-to-date answer) and `/metrics`, all
-/// without a token.
+/// Returns the unauthenticated routes `/healthz` (the process is running), `/readyz` (it can serve
+/// up-to-date reads) and `/metrics`.
 pub fn probes(api: Arc<Api>) -> Router {
     let metrics = Router::new().route("/metrics", get(expose)).with_state(Arc::clone(&api));
     probes_beside(api, metrics)
 }
 
-/// The same, where `/metrics` is only for those whom `gate` lets read the whole fleet.
-pub fn probes_behind(api: Arc<Api>, gate: Arc<TokenGate>) -> Router {
+/// Returns the routes `/healthz`, `/readyz` and `/metrics`, where `/metrics` requires a token that
+/// may read the whole fleet.
+pub fn probes_behind(api: Arc<Api>, gate: Arc<TokenAuthorizer>) -> Router {
     let metrics = get(|State(api): State<Arc<Api>>, parts: Parts| async move {
         match gate.admit_reader(&parts.headers) {
             Ok(()) => expose(State(api)).await.into_response(),
@@ -41,7 +42,7 @@ fn probes_beside(api: Arc<Api>, metrics: Router) -> Router {
         .merge(metrics)
 }
 
-/// Whether this replica can serve an up-to-date answer now; else why not.
+/// Checks that this replica can serve a linearizable read, and returns the reason if it cannot.
 pub(crate) async fn readiness(api: &Api) -> Result<(), String> {
     let deadline = api.clock().now() + READY_TIMEOUT;
     match api.store.linearizable_view(deadline).await {

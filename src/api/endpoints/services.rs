@@ -1,4 +1,4 @@
-//! The gRPC services that are not ours: reflection and health.
+//! The standard gRPC reflection and health services.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,13 +9,14 @@ use tonic_health::ServingStatus;
 use super::probes::readiness;
 use crate::call::Api;
 
-/// How often the health service learns whether this replica is ready.
+/// How often the health service's readiness status is refreshed.
 const HEALTH_PERIOD: Duration = Duration::from_millis(500);
-/// The names that the health service knows; the empty one is the replica as a whole.
+/// The service names that the health service reports on. The empty name means the whole replica.
 const HEALTH_SERVICES: [&str; 4] =
     ["", "navarch.ControlPlaneService", "navarch.OperatorService", "navarch.ReplicaService"];
 
-/// The services, and the task that keeps the health service honest until `stop`.
+/// Returns the reflection and health routes, and a task that updates the health status until `stop`
+/// is canceled.
 pub fn services(
     api: &Arc<Api>,
     stop: CancellationToken,

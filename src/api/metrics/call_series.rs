@@ -10,11 +10,12 @@ use tonic::Code;
 
 use crate::dispatch::routes;
 
-/// Upper ends of the histogram's buckets, seconds: from a read in memory to the longest poll.
+/// Upper bounds of the latency buckets in seconds. They range from an in-memory read to the longest
+/// poll.
 const BUCKETS: [f64; 15] =
     [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
 
-/// What became of the calls that this replica got, by method.
+/// Counts and latencies of the API calls that this replica received, by method.
 pub(crate) struct CallSeries {
     ended: Family<CallLabels, Counter>,
     seconds: Family<MethodLabels, Histogram, fn() -> Histogram>,
@@ -39,14 +40,14 @@ impl Default for CallSeries {
 }
 
 impl CallSeries {
-    /// Counts a call of one of our methods that was carried out, or tried to be.
+    /// Records the status code and latency of a call that was dispatched to a Navarch method.
     pub(crate) fn ended(&self, path: &str, code: Code, took: Duration) {
         let method = method(path);
         self.count(method.clone(), code);
         self.seconds.get_or_create(&MethodLabels { method }).observe(took.as_secs_f64());
     }
 
-    /// Counts a call that was refused at the gate.
+    /// Counts a call that was rejected before dispatch.
     pub(crate) fn refused(&self, path: &str, code: Code) {
         self.count(method(path), code);
     }
@@ -56,16 +57,17 @@ impl CallSeries {
         self.ended.get_or_create(&CallLabels { method, code }).inc();
     }
 
-    /// Adds the series to what is exposed.
+    /// Adds the call metrics to `registry`.
     pub(crate) fn register(&self, registry: &mut Registry) {
-        let help = "Calls that this replica got, by how they ended";
+        let help = "API calls received by this replica, by method and status code";
         registry.register("api_calls", help, self.ended.clone());
-        let help = "Time from a call's last byte to its answer";
+        let help = "Time from the last byte of a request to its response, in seconds";
         registry.register("api_call_seconds", help, self.seconds.clone());
     }
 }
 
-/// The method's name. What is none of ours shares one, for strangers choose paths.
+/// Returns the method label for `path`. Unknown paths share the label `other`, so that callers
+/// cannot create unlimited series.
 fn method(path: &str) -> String {
     let name = path.rsplit('/').next().filter(|_| routes::find(path).is_some());
     name.unwrap_or("other").to_owned()
@@ -77,7 +79,6 @@ mod tests {
 
     use super::*;
 
-    /// Without it a stranger's paths could fill the replica's memory, or a dashboard show nothing.
     #[test]
     fn calls_are_counted_by_method_and_code() {
         let series = CallSeries::default();

@@ -1,4 +1,4 @@
-//! The disk that a replica keeps its data on, and what the other replicas are told of it.
+//! Measures the disk of the data directory and reports its usage to the other replicas.
 
 use std::time::Duration;
 
@@ -13,26 +13,28 @@ pub(crate) struct Space {
     pub(crate) size_bytes: u64,
 }
 
-/// The space there; none: this replica was not told where its data lies, or the disk does not answer.
+/// Returns the free and total space of the data disk, or `None` if no data directory is set or
+/// `statvfs` fails.
 pub(crate) fn space(api: &Api) -> Option<Space> {
-    let disk = statvfs(api.doors.get()?.data_dir.as_path()).ok()?;
+    let disk = statvfs(api.security.get()?.data_dir.as_path()).ok()?;
     Some(Space {
         free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
         size_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
     })
 }
 
-/// Has the other replicas know this one's disk and certificates, for ever.
-pub(crate) async fn tell_others(api: &Api) {
-    /// As often as replicas ask each other.
-    const EVERY: Duration = Duration::from_secs(5);
+/// Periodically publishes this replica's disk usage and certificate expiry to the other replicas.
+/// Never returns.
+pub(crate) async fn publish_vitals(api: &Api) {
+    /// Matches the interval at which replicas poll each other.
+    const INTERVAL: Duration = Duration::from_secs(5);
     loop {
         let disk = space(api);
-        api.replica().tell_vitals(Vitals {
+        api.replica().set_vitals(Vitals {
             disk_free_bytes: disk.map_or(0, |disk| disk.free_bytes),
             disk_size_bytes: disk.map_or(0, |disk| disk.size_bytes),
             certificate_ends: api.certificate_ends().iter().map(|(_, end)| *end).min().unwrap_or(0),
         });
-        api.clock().sleep(EVERY).await;
+        api.clock().sleep(INTERVAL).await;
     }
 }

@@ -4,15 +4,17 @@ use bytes::Bytes;
 use navarch_host::{Clock, Instant, Spawner};
 use tokio::sync::Mutex;
 
-/// The text of all series is shared for this many times as long as it took to make: whoever asks, and however often, takes a
-/// tenth of a processor at most.
-const SHARED_FOR: u32 = 9;
+/// The rendered metrics are cached for this multiple of the time they took to render. Rendering
+/// therefore uses at most a tenth of a CPU, regardless of the scrape rate.
+const CACHE_FACTOR: u32 = 9;
 
-/// The text of all series, made by one thread at a time. Anybody may ask for it, and of a large fleet it takes long and is
-/// large: a text for each request would be memory and threads without a bound.
+/// Caches the rendered metrics and lets only one thread render at a time. Scrapes may be
+/// unauthenticated and are expensive for a large fleet, so rendering per request would use
+/// unbounded memory and threads.
 #[derive(Clone, Default)]
 pub(crate) struct Exposition {
-    /// Held by the thread that makes the next one, also if whoever asked for it has gone away.
+    /// The rendering thread holds this lock until it finishes, even if the requester has
+    /// disconnected.
     last: Arc<Mutex<Option<Text>>>,
 }
 
@@ -23,7 +25,7 @@ struct Text {
 }
 
 impl Exposition {
-    /// The newest text; `make` makes it anew unless it is fresh.
+    /// Returns the cached metrics text, calling `make` to render it again if it has expired.
     pub(crate) async fn text(
         &self,
         clock: &Clock,
@@ -35,12 +37,12 @@ impl Exposition {
         if let Some(last) = last.as_ref().filter(|last| clock.now() < last.fresh_until) {
             return last.text.clone();
         }
-        // Away from the connection's own thread: it goes through the whole fleet.
+        // Rendering scans the whole fleet, so it runs off the connection's thread.
         let made = spawner.on_thread("metrics", move || {
-            let begun = clock.now();
+            let started = clock.now();
             let text = Bytes::from(make());
-            let took: Duration = clock.now().since(begun);
-            let fresh_until = clock.now() + took * SHARED_FOR;
+            let took: Duration = clock.now().since(started);
+            let fresh_until = clock.now() + took * CACHE_FACTOR;
             *last = Some(Text { text: text.clone(), fresh_until });
             text
         });
@@ -63,24 +65,24 @@ mod tests {
 
     use super::*;
 
-    /// Without it anybody could fill a leader's memory, and take its processors, with requests for its series.
     #[tokio::test]
-    async fn one_thread_at_a_time_makes_a_text_that_all_share() {
+    async fn concurrent_scrapes_share_one_rendering() {
         let (exposition, clock) = (Exposition::default(), Clock::system());
         let spawner = SystemSpawner::current();
-        let (at_once, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let (proceed, waits) = mpsc::channel::<()>();
         let waits = Arc::new(std::sync::Mutex::new(waits));
         let make = || {
-            let (at_once, most, waits) = (at_once.clone(), most.clone(), waits.clone());
+            let (running, most, waits) = (running.clone(), most.clone(), waits.clone());
             move || {
-                most.fetch_max(at_once.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 waits.lock().unwrap().recv().unwrap();
-                at_once.fetch_sub(1, Ordering::SeqCst);
+                running.fetch_sub(1, Ordering::SeqCst);
                 "text".to_owned()
             }
         };
-        // One that goes away leaves a thread behind, which the next one waits for.
+        // A canceled scrape leaves its thread running, and the next scrape must wait for that
+        // thread.
         let gone = exposition.text(&clock, &*spawner, make());
         assert!(clock.timeout(Duration::from_millis(20), gone).await.is_err());
         let all = join_all((0..20).map(|_| exposition.text(&clock, &*spawner, make())));
@@ -93,6 +95,9 @@ mod tests {
         let (texts, ()) = tokio::join!(all, release);
         assert!(texts.iter().all(|text| text == "text"));
         assert_eq!(most.load(Ordering::SeqCst), 1);
-        assert!(texts[1..].iter().all(|text| text.as_ptr() == texts[0].as_ptr()), "one text");
+        assert!(
+            texts[1..].iter().all(|text| text.as_ptr() == texts[0].as_ptr()),
+            "all scrapes must share one buffer"
+        );
     }
 }

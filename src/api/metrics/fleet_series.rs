@@ -1,4 +1,5 @@
-//! Series of money, of what holds purchases up, and of what runs out. Those of the fleet come from the leader alone, like the others.
+//! Metrics for cost, paused launches, disk space and certificate expiry. Only the leader exports
+//! the fleet-wide ones.
 
 use std::{collections::BTreeMap, sync::atomic::AtomicU64};
 
@@ -43,12 +44,20 @@ struct Port {
 
 type Real<L> = Family<L, Gauge<f64, AtomicU64>>;
 
-/// What each replica knows of itself.
+/// Registers the metrics that every replica exports about itself.
 pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
     if let Some(space) = disk::space(api) {
         let sizes = [
-            ("disk_free_bytes", "Free space on the disk of the data directory", space.free_bytes),
-            ("disk_size_bytes", "Size of the disk of the data directory", space.size_bytes),
+            (
+                "disk_free_bytes",
+                "Free space on the disk that holds the data directory, in bytes",
+                space.free_bytes,
+            ),
+            (
+                "disk_size_bytes",
+                "Size of the disk that holds the data directory, in bytes",
+                space.size_bytes,
+            ),
         ];
         for (name, help, bytes) in sizes {
             let gauge = Gauge::<i64>::default();
@@ -60,19 +69,19 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
     for (port, at_s) in api.certificate_ends() {
         ends.get_or_create(&Port { port }).set(at_s);
     }
-    let help = "When the certificate of a port ends, in seconds since the Unix epoch";
+    let help = "Expiry time of a port's TLS certificate, in seconds since the Unix epoch";
     registry.register("certificate_expiry_timestamp_seconds", help, ends);
     let calls = Family::<Call, Counter>::default();
     for ((provider, result), count) in api.provider_calls.all() {
         calls.get_or_create(&Call { provider, result }).inc_by(count);
     }
-    let help = "Calls to providers by how they ended, since this replica started";
+    let help = "Provider API calls since this replica started, by result";
     registry.register("provider_calls", help, calls);
 }
 
-/// What the leader tells of the fleet.
+/// Registers the fleet-wide metrics, which only the leader exports.
 pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: LogTime) {
-    money(registry, view, now);
+    register_costs(registry, view, now);
     let utilization = Real::<Pool>::default();
     let held = Family::<Held, Gauge>::default();
     for pool in view.fleet.pools() {
@@ -84,26 +93,33 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
             held.get_or_create(&Held { pool: name, kind: kind(&pool.held_reason) }).set(1);
         }
     }
-    registry.register("pool_utilization_ratio", "Mean use of a pool's GPUs, 0 to 1", utilization);
-    registry.register("pool_purchases_held", "1 while nothing is bought for a pool, and why", held);
+    registry.register(
+        "pool_utilization_ratio",
+        "Mean GPU utilization of a pool, from 0 to 1",
+        utilization,
+    );
+    registry.register(
+        "pool_purchases_held",
+        "1 while launches are paused for a pool, labeled with the kind of reason",
+        held,
+    );
     let overridden = Family::<Breaker, Gauge>::default();
     for (key, _) in view.fleet.breakers().filter(|(_, breaker)| breaker.force(now).is_some()) {
         let labels = Breaker { scope: key.scope.as_str().to_owned(), name: key.name.to_string() };
         overridden.get_or_create(&labels).set(1);
     }
-    let help = "1 while an operator decides in a breaker's place";
+    let help = "1 while an operator override is active on a breaker";
     registry.register("breaker_overridden", help, overridden);
 }
 
-fn money(registry: &mut Registry, view: &View, now: LogTime) {
-    let an_hour = Real::<Pool>::default();
+fn register_costs(registry: &mut Registry, view: &View, now: LogTime) {
+    let hourly_cost = Real::<Pool>::default();
     for instance in view.fleet.billed_instances() {
         let labels = Pool { pool: instance.pool.to_string() };
-        an_hour.get_or_create(&labels).inc_by(instance.price_per_hour);
+        hourly_cost.get_or_create(&labels).inc_by(instance.price_per_hour);
     }
-    let help =
-        "What a pool's machines cost an hour, in US dollars, as far as their prices are known";
-    registry.register("pool_cost_dollars_per_hour", help, an_hour);
+    let help = "Cost per hour of a pool's instances with known prices, in US dollars";
+    registry.register("pool_cost_dollars_per_hour", help, hourly_cost);
     let mut sums = BTreeMap::<String, u64>::new();
     for (key, nano_dollars) in view.fleet.spending((0, u32::MAX), now) {
         let sum = sums.entry(key.pool.to_string()).or_default();
@@ -113,11 +129,12 @@ fn money(registry: &mut Registry, view: &View, now: LogTime) {
     for (pool, nano_dollars) in sums {
         spent.get_or_create(&Pool { pool }).inc_by(dollars(nano_dollars));
     }
-    let help = "What a pool's machines have cost within 13 months, in US dollars";
+    let help = "Total cost of a pool's instances over the last 13 months, in US dollars";
     registry.register("pool_spent_dollars", help, spent);
 }
 
-/// The reason is for people; this is its kind. By the words that errors of providers begin with.
+/// Classifies a human-readable hold reason for the `kind` label, by matching the phrases that
+/// provider errors start with.
 fn kind(reason: &str) -> &'static str {
     let kinds = [
         ("no capacity", "capacity"),

@@ -1,4 +1,5 @@
-//! What heartbeats said last of each GPU, on the leader. It dies with the session, and is whole again after one heartbeat of each node.
+//! The leader's cache of the latest GPU metrics from heartbeats. A new leader refills it after one
+//! heartbeat from each node.
 
 use std::{
     collections::BTreeMap,
@@ -8,9 +9,10 @@ use std::{
 use navarch_fleet::{FleetState, NodeNumber};
 use navarch_proto::api::{GpuMetrics, NodeMetrics};
 
-/// Packed: a large fleet has a million of them. The maximum of a field means that the reading is unknown.
+/// One GPU's metrics, packed because a large fleet has a million GPUs. A field's maximum value
+/// means that the reading is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Figures {
+struct PackedMetrics {
     index: u8,
     celsius: u8,
     percent: u8,
@@ -18,32 +20,34 @@ struct Figures {
     memory_mib: u32,
 }
 
-/// When a heartbeat came, in milliseconds of LogTime, and what it said.
-type Last = (u64, Box<[Figures]>);
+/// The time of a heartbeat, in milliseconds of log time, and its GPU metrics.
+type Last = (u64, Box<[PackedMetrics]>);
 
-/// By the numbers of nodes. No hash map: all heartbeats would wait while a large one grows.
+/// The latest GPU metrics by node number. A hash map is avoided because resizing a large one would
+/// block all heartbeats.
 #[derive(Debug, Default)]
-pub(crate) struct GpuFigures(Mutex<BTreeMap<u32, Last>>);
+pub(crate) struct GpuMetricsCache(Mutex<BTreeMap<u32, Last>>);
 
-impl GpuFigures {
-    /// Takes over what a heartbeat at `now_ms` said.
+impl GpuMetricsCache {
+    /// Stores the GPU metrics of a heartbeat received at `now_ms`.
     pub(crate) fn note(&self, node: NodeNumber, now_ms: u64, metrics: &NodeMetrics) {
         if metrics.gpu_metrics.is_empty() {
             return;
         }
-        let figures = metrics.gpu_metrics.iter().map(pack).collect();
+        let cached = metrics.gpu_metrics.iter().map(pack).collect();
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        all.insert(node.0, (now_ms, figures));
+        all.insert(node.0, (now_ms, cached));
     }
 
-    /// What was said last of a node's GPUs, and when; none: nothing in this session.
+    /// Returns the time and values of a node's latest GPU metrics, or `None` if none are cached.
     pub(crate) fn of(&self, node: NodeNumber) -> Option<(u64, Vec<GpuMetrics>)> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (at_ms, figures) = all.get(&node.0)?;
-        Some((*at_ms, figures.iter().map(unpack).collect()))
+        let (at_ms, cached) = all.get(&node.0)?;
+        Some((*at_ms, cached.iter().map(unpack).collect()))
     }
 
-    /// Drops those of nodes whose records are gone, once there are more than nodes.
+    /// Evicts the metrics of deleted nodes, once the cache has more entries than the fleet has
+    /// nodes.
     pub(crate) fn forget_gone(&self, fleet: &FleetState) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if all.len() > fleet.node_count() {
@@ -55,12 +59,12 @@ impl GpuFigures {
 #[allow(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
-    reason = "a cast of a number with a point stops at the nearest"
+    reason = "float-to-integer casts saturate"
 )]
-fn pack(one: &GpuMetrics) -> Figures {
+fn pack(one: &GpuMetrics) -> PackedMetrics {
     let byte = |number: i32| number.clamp(0, 254) as u8;
     let mib = |bytes: i64| (bytes >> 20).min(i64::from(u32::MAX - 1)) as u32;
-    Figures {
+    PackedMetrics {
         index: byte(one.gpu_index),
         celsius: one.known_temperature().map_or(u8::MAX, byte),
         percent: one.known_utilization().map_or(u8::MAX, |percent| percent.round() as u8),
@@ -69,7 +73,7 @@ fn pack(one: &GpuMetrics) -> Figures {
     }
 }
 
-fn unpack(one: &Figures) -> GpuMetrics {
+fn unpack(one: &PackedMetrics) -> GpuMetrics {
     let mut metrics = GpuMetrics { gpu_index: one.index.into(), ..GpuMetrics::UNKNOWN };
     if one.celsius != u8::MAX {
         metrics.temperature = one.celsius.into();
@@ -90,25 +94,29 @@ fn unpack(one: &Figures) -> GpuMetrics {
 mod tests {
     use super::*;
 
-    /// Without it the page would show another figure than the agent told.
     #[test]
-    fn figures_come_back_as_they_were_told() {
-        let told = GpuMetrics {
+    fn gpu_metrics_round_trip_through_the_cache() {
+        let reported = GpuMetrics {
             gpu_index: 5,
             temperature: 71,
             power_usage: 679,
             utilization_percent: 99.0,
             memory_used: 71 << 30,
         };
-        let wild =
-            GpuMetrics { temperature: -1, utilization_percent: f64::NAN, memory_used: -1, ..told };
-        let figures = GpuFigures::default();
-        let metrics = NodeMetrics { gpu_metrics: vec![told, wild], ..NodeMetrics::default() };
-        figures.note(NodeNumber(1), 7, &metrics);
-        let (at_ms, back) = figures.of(NodeNumber(1)).unwrap();
-        assert_eq!((at_ms, back[0]), (7, told));
+        let invalid = GpuMetrics {
+            temperature: -1,
+            utilization_percent: f64::NAN,
+            memory_used: -1,
+            ..reported
+        };
+        let cached = GpuMetricsCache::default();
+        let metrics =
+            NodeMetrics { gpu_metrics: vec![reported, invalid], ..NodeMetrics::default() };
+        cached.note(NodeNumber(1), 7, &metrics);
+        let (at_ms, back) = cached.of(NodeNumber(1)).unwrap();
+        assert_eq!((at_ms, back[0]), (7, reported));
         assert_eq!((back[1].known_temperature(), back[1].known_memory_used()), (None, None));
         assert_eq!((back[1].known_utilization(), back[1].known_power_usage()), (None, Some(679)));
-        assert!(figures.of(NodeNumber(2)).is_none());
+        assert!(cached.of(NodeNumber(2)).is_none());
     }
 }

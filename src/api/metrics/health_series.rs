@@ -10,10 +10,10 @@ use prometheus_client::{
     registry::Registry,
 };
 
-/// Rules that are counted one by one; what policies name beyond it, over time, shares one series.
+/// The maximum number of distinct rule labels. Any further rules share the label `other`.
 const MAX_RULES: usize = 1_024;
 
-/// What this replica judged, by rule.
+/// Counters for the health rule evaluations on this replica, by rule.
 #[derive(Default)]
 pub(crate) struct HealthSeries {
     failures: Family<RuleLabels, Counter>,
@@ -33,7 +33,7 @@ struct ShadowLabels {
 }
 
 impl HealthSeries {
-    /// Counts the events of a report whose verdict has come into effect.
+    /// Counts the failed and shadowed rule evaluations of a verdict that has taken effect.
     pub(crate) fn judged(&self, verdict: &Verdict) {
         for failure in &verdict.failures {
             let labels = RuleLabels { rule: self.label(&failure.rule) };
@@ -57,11 +57,11 @@ impl HealthSeries {
         rule.to_owned()
     }
 
-    /// Adds the series to what is exposed.
+    /// Adds the health rule metrics to `registry`.
     pub(crate) fn register(&self, registry: &mut Registry) {
         let help = "Events for which a health rule could not be evaluated";
         registry.register("health_rule_failures", help, self.failures.clone());
-        let help = "Events on which a health rule on trial would have decided, by its result";
+        let help = "Events that a health rule in shadow mode would have decided, by result";
         registry.register("health_rule_shadowed", help, self.shadowed.clone());
     }
 }
@@ -88,9 +88,8 @@ mod tests {
         Verdict { failures, shadowed: vec![shadowed], ..policy.judge(&report).unwrap() }
     }
 
-    /// Without it a rule that never works would show nowhere, or renamed rules fill the replica's memory.
     #[test]
-    fn rules_are_counted_and_bounded() {
+    fn rule_counters_have_bounded_label_cardinality() {
         let series = HealthSeries::default();
         for number in 0..=MAX_RULES {
             series.judged(&verdict(&format!("rule-{number}")));

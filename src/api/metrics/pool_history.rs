@@ -1,4 +1,5 @@
-//! How pools were within the last day, as this replica saw it. After a restart it begins anew: gaps stay gaps.
+//! Pool history for the last 24 hours, sampled by this replica. The history is kept in memory and
+//! is lost on restart.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -10,25 +11,26 @@ use navarch_fleet::Pool;
 
 use crate::call::Api;
 
-/// Samples of a day, and how far apart they are.
+/// The number of samples per day.
 pub(crate) const SAMPLES: usize = 288;
-const EVERY: Duration = Duration::from_mins(5);
+const INTERVAL: Duration = Duration::from_mins(5);
 
-/// A pool at one time.
+/// A pool's target, size and utilization at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Sample {
     pub(crate) target: u32,
     pub(crate) size: u32,
-    /// Mean use of its GPUs in percent; none: nobody told.
+    /// Mean GPU utilization in percent, or `None` if no node reported it.
     pub(crate) busy: Option<u8>,
 }
 
-/// The samples of each pool, the newest last.
+/// The samples of each pool, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct Day(Mutex<BTreeMap<String, VecDeque<Sample>>>);
+pub(crate) struct PoolHistory(Mutex<BTreeMap<String, VecDeque<Sample>>>);
 
-impl Day {
-    /// The last day of a pool up to now: as many places as samples, those without one first.
+impl PoolHistory {
+    /// Returns a pool's last day, ending with a current sample. The result always has `SAMPLES`
+    /// slots and is padded with `None` at the start.
     pub(crate) fn of(&self, api: &Api, pool: &str) -> Vec<Option<Sample>> {
         let now = api.store.view().fleet.pool(pool).map(|pool| sample(api, pool));
         let pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -39,17 +41,17 @@ impl Day {
         missing.chain(known).collect()
     }
 
-    /// Takes samples, for ever.
+    /// Samples all pools periodically. Never returns.
     pub(crate) async fn run(&self, api: &Api) {
         loop {
             self.take(api);
-            api.clock().sleep(EVERY).await;
+            api.clock().sleep(INTERVAL).await;
         }
     }
 
     fn take(&self, api: &Api) {
         let fleet = api.store.view().fleet;
-        api.gpu_figures.forget_gone(&fleet);
+        api.gpu_metrics_cache.forget_gone(&fleet);
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         pools.retain(|name, _| fleet.pool(name).is_some());
         for pool in fleet.pools() {
@@ -69,14 +71,14 @@ fn sample(api: &Api, pool: &Pool) -> Sample {
     Sample { target: pool.target, size, busy: busy(api, name) }
 }
 
-/// The mean use of a pool's GPUs now, in percent.
+/// Returns the current mean GPU utilization of a pool, in percent.
 pub(crate) fn busy(api: &Api, pool: &str) -> Option<u8> {
     let fleet = api.store.view().fleet;
-    let told = fleet
+    let reported = fleet
         .nodes_in_pool(pool)
         .filter(|node| !node.is_gone())
         .filter_map(|node| api.liveness.last_seen(&fleet, node.number)?.utilization);
     let (sum, count) =
-        told.fold((0_u64, 0_u64), |(sum, count), one| (sum + u64::from(one), count + 1));
+        reported.fold((0_u64, 0_u64), |(sum, count), one| (sum + u64::from(one), count + 1));
     u8::try_from(sum.checked_div(count)?).ok()
 }

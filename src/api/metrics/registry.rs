@@ -1,5 +1,5 @@
-//! The series behind `/metrics`. Fleet gauges come from the leader alone, so that a sum over all replicas
-//! stays true; each replica exports what is its own.
+//! The metrics served at `/metrics`. Only the leader exports fleet gauges, so that a sum over all
+//! replicas is correct. Every replica exports metrics about itself.
 
 use std::{collections::BTreeMap, sync::atomic::AtomicU64};
 
@@ -56,10 +56,10 @@ struct BuildLabels {
 
 type Real = Gauge<f64, AtomicU64>;
 
-/// Name, help and value of a series with one sample a pool.
+/// The name, help text and value function of a per-pool gauge.
 type PoolSeries = (&'static str, &'static str, fn(&PoolInfo) -> u32);
 
-/// All series of this replica in the OpenMetrics text format.
+/// Renders all metrics of this replica in the OpenMetrics text format.
 pub(crate) fn expose(api: &Api) -> String {
     let mut registry = Registry::with_prefix("navarch");
     let view = api.store.view();
@@ -71,10 +71,11 @@ pub(crate) fn expose(api: &Api) -> String {
     backup_series::register(&mut registry, &api.backups, &view);
     fleet_series::of_replica(&mut registry, api);
     let usable = u64::from(api.health_evaluator.problem(&view.fleet).is_none());
-    let help = "1 while the fleet's health policy compiles in this replica's build; without, events are degraded";
+    let help = "1 if the health policy compiles on this replica; if 0, health events are treated as \
+         degraded";
     gauge(&mut registry, "health_policy_usable", help, usable);
     if let LeadershipState::Leading { .. } = api.store.leadership_state() {
-        let is_anonymous = api.doors.get().is_some_and(|doors| doors.metrics_anonymous);
+        let is_anonymous = api.security.get().is_some_and(|security| security.metrics_anonymous);
         fleet_series(&mut registry, &view, !is_anonymous);
         pool_series(&mut registry, &view);
         breaker_series(&mut registry, &view, LogTime::from_ms(api.store.log_time_ms()));
@@ -113,55 +114,90 @@ fn counter(registry: &mut Registry, name: &str, help: &str, value: u64) {
 fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     let status = api.replica().status();
     let leads = u64::from(api.store.leadership_state().session().is_some());
-    gauge(registry, "leader", "1 while this replica leads within a session", leads);
-    gauge(registry, "raft_term", "Raft term as this replica knows it", status.term);
-    gauge(registry, "raft_applied_index", "Last log entry applied here", view.index);
-    gauge(registry, "raft_last_log_index", "Last log entry stored here", status.last_log);
-    gauge(registry, "raft_committed_index", "Last entry known committed here", status.committed);
-    gauge(registry, "raft_replicas", "Replicas of the group", status.replicas.len() as u64);
-    gauge(registry, "raft_snapshot_index", "Last entry in the newest snapshot", status.snapshot);
+    gauge(registry, "leader", "1 if this replica is the leader and has an open session", leads);
+    gauge(registry, "raft_term", "Current Raft term of this replica", status.term);
+    gauge(
+        registry,
+        "raft_applied_index",
+        "Index of the last log entry applied by this replica",
+        view.index,
+    );
+    gauge(
+        registry,
+        "raft_last_log_index",
+        "Index of the last log entry stored by this replica",
+        status.last_log,
+    );
+    gauge(
+        registry,
+        "raft_committed_index",
+        "Index of the last log entry that this replica knows is committed",
+        status.committed,
+    );
+    gauge(
+        registry,
+        "raft_replicas",
+        "Number of replicas in the group",
+        status.replicas.len() as u64,
+    );
+    gauge(
+        registry,
+        "raft_snapshot_index",
+        "Index of the last log entry in the latest snapshot",
+        status.snapshot,
+    );
     let syncs = status.log_syncs;
     let help = "Batches written to the log and synced since this replica started";
     counter(registry, "log_syncs", help, syncs.count);
-    real(registry, "log_sync_seconds", "Time that they took together", syncs.total.as_secs_f64());
-    let help = "Time that the longest of them took";
+    real(
+        registry,
+        "log_sync_seconds",
+        "Total time spent writing and syncing log batches, in seconds",
+        syncs.total.as_secs_f64(),
+    );
+    let help = "Longest time spent writing and syncing one log batch, in seconds";
     real(registry, "log_longest_sync_seconds", help, syncs.longest.as_secs_f64());
     gauge(
         registry,
         "session",
-        "Log index of the newest leader session's opening entry",
+        "Log index of the entry that opened the latest leader session",
         view.fleet.session().id.0,
     );
-    let help = "Level of the group: what is new in a release can be used from its level on";
+    let help = "Feature level of the group, which determines the features that are enabled";
     gauge(registry, "level", help, u64::from(view.fleet.level()));
     let builds = Family::<BuildLabels, Gauge>::default();
     let version = env!("CARGO_PKG_VERSION").to_owned();
     builds.get_or_create(&BuildLabels { version, replica: status.name }).set(1);
-    registry.register("build_info", "1, with the build that this replica runs", builds);
+    registry.register(
+        "build_info",
+        "Always 1, labeled with this replica's name and version",
+        builds,
+    );
 }
 
-/// Only the leader exports these, because a follower does not know which voters are live.
+/// Registers the voter metrics. Only the leader exports them, because a follower does not know
+/// which voters are live.
 fn voter_series(registry: &mut Registry, api: &Api) {
     let group = api.replica_list();
     let redundancy = Redundancy::of(&group);
     if let Some(live) = redundancy.live() {
-        gauge(registry, "raft_voters", "Replicas that vote", redundancy.voters() as u64);
-        let help = "Voters that answer the leader and are up to date, the leader included";
+        gauge(registry, "raft_voters", "Number of voting replicas", redundancy.voters() as u64);
+        let help = "Voters that respond to the leader and are up to date, including the leader";
         gauge(registry, "raft_live_voters", help, live as u64);
     }
 }
 
 fn connection_series(registry: &mut Registry, api: &Api) {
     let connections = &api.connections;
-    let open = "Connections of clients that are open";
+    let open = "Open client connections";
     gauge(registry, "connections_open", open, connections.open() as u64);
-    let accepted = "Connections of clients accepted since this replica started";
+    let accepted = "Client connections accepted since this replica started";
     counter(registry, "connections_accepted", accepted, connections.accepted());
-    let refused = "Connections of clients closed at once because there were too many";
+    let refused = "Client connections refused because the connection limit was reached";
     counter(registry, "connections_refused", refused, connections.refused());
 }
 
-/// Series of all nodes together, and with `names_nodes` those of each.
+/// Registers the aggregate node metrics, and also per-node metrics if `names_nodes` is set.
 fn fleet_series(registry: &mut Registry, view: &View, names_nodes: bool) {
     let statuses = Family::<NodeStatusLabels, Gauge>::default();
     let health = Family::<NodeHealthLabels, Real>::default();
@@ -196,27 +232,31 @@ fn fleet_series(registry: &mut Registry, view: &View, names_nodes: bool) {
         totals.get_or_create(&ProviderLabels { provider: provider.to_owned() }).set(count);
     }
     registry.register("nodes", "Nodes by status", statuses.clone());
-    registry.register("nodes_total", "The same: the old name", statuses);
+    registry.register("nodes_total", "Nodes by status (old name of navarch_nodes)", statuses);
     let help = "1 healthy, 0.5 degraded, 0 unhealthy";
     if names_nodes {
         registry.register("node_health_status", help, health);
     }
     registry.register("gpus", "GPUs of registered nodes by provider", totals.clone());
-    registry.register("gpus_total", "The same: the old name", totals);
-    let help = "Health events of all nodes that are remembered for rules over windows";
+    registry.register(
+        "gpus_total",
+        "GPUs of registered nodes by provider (old name of navarch_gpus)",
+        totals,
+    );
+    let help = "Health events retained across all nodes for rules with time windows";
     gauge(registry, "health_history_events", help, view.fleet.remembered_events() as u64);
-    let help = "Health events that there was no room for, or no longer";
+    let help = "Health events dropped or evicted because the history was full";
     counter(registry, "health_history_displaced", help, view.fleet.displaced_events());
 }
 
 fn pool_series(registry: &mut Registry, view: &View) {
-    let failed = "Machines in a row that were bought for a pool and never served";
+    let failed = "Consecutive instances launched for a pool that never became ready";
     let families: [PoolSeries; 6] = [
-        ("pool_target", "Desired instances of a pool", |pool| pool.target),
+        ("pool_target", "Desired number of instances in a pool", |pool| pool.target),
         ("pool_size", "Running, pending and provisioning instances", |pool| pool.size),
-        ("pool_occupancy", "Instances not confirmed gone", |pool| pool.occupancy),
-        ("pool_min_nodes", "Least instances of a pool", |pool| pool.min_nodes),
-        ("pool_max_nodes", "Most instances of a pool", |pool| pool.max_nodes),
+        ("pool_occupancy", "Instances that are not confirmed terminated", |pool| pool.occupancy),
+        ("pool_min_nodes", "Minimum number of instances in a pool", |pool| pool.min_nodes),
+        ("pool_max_nodes", "Maximum number of instances in a pool", |pool| pool.max_nodes),
         ("pool_failed_launches", failed, |pool| pool.failed_launches),
     ];
     let pools: Vec<_> = view.fleet.pools().map(|pool| view.fleet.pool_info(pool)).collect();
@@ -238,7 +278,8 @@ fn breaker_series(registry: &mut Registry, view: &View, now: LogTime) {
             BreakerLabels { scope: key.scope.as_str().to_owned(), name: key.name.to_string() };
         family.get_or_create(&labels).set(i64::from(open));
     }
-    let help = "1 while losses and replacements of a pool, a zone or the fleet are stopped";
+    let help = "1 while a pool, zone or fleet breaker is open, which stops replacements and marking \
+         nodes as lost";
     registry.register("breaker_open", help, family);
 }
 
@@ -252,11 +293,11 @@ fn controller_series(registry: &mut Registry, api: &Api) {
     }
     let help = "Failed steps of a controller's last pass";
     registry.register("controller_failed_steps", help, failed);
-    let help = "Duration of a controller's last pass";
+    let help = "Duration of a controller's last pass, in seconds";
     registry.register("controller_pass_seconds", help, duration);
 }
 
-/// `NODE_STATUS_ACTIVE` is `active` in dashboards.
+/// Converts a status enum name to its label value, such as `NODE_STATUS_ACTIVE` to `active`.
 fn word(name: &str) -> String {
     let word = name.strip_prefix("NODE_STATUS_").or_else(|| name.strip_prefix("HEALTH_STATUS_"));
     word.unwrap_or(name).to_ascii_lowercase()
@@ -275,9 +316,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it GPUs of nodes that are registered twice, or of a provider without a name, would be counted wrongly.
     #[tokio::test(flavor = "current_thread")]
-    async fn gpus_are_those_of_registered_nodes() {
+    async fn gpu_gauge_counts_each_node_once_and_node_ids_can_be_hidden() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         for node_id in ["n1", "n2", "n2"] {

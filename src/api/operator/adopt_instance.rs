@@ -1,6 +1,8 @@
-//! Takes a running machine into a pool, in three steps. A call may end after any of them without harm, and a repeated call completes it.
+//! Adopts a running machine into a pool in three steps. The call can safely be interrupted after
+//! any step, and repeating it completes the adoption.
 //!
-//! 1. The machine gets the provider tag alone. This shows that the provider can tag it, and no controller searches for that tag.
+//! 1. The machine gets only the provider tag. This proves that the provider can tag it, and no
+//!    controller searches for that tag.
 //! 2. One log entry records the machine and changes the pool's target.
 //! 3. The machine gets the cluster tag. Before step 2, that tag would have made it an orphan.
 
@@ -23,7 +25,7 @@ use crate::{
     errors::from_rejection,
 };
 
-/// The feature level from which one log entry adopts a machine.
+/// The feature level from which a single log entry both adopts a machine and changes the target.
 const LEVEL: u32 = 2;
 
 pub(crate) async fn adopt_instance(
@@ -41,7 +43,8 @@ pub(crate) async fn adopt_instance(
         }
         None => record(&call, &request, &view.fleet, &*provider).await?,
     };
-    // A retried request keeps the instance id of its first attempt, so the id is read from the record.
+    // A retried request keeps the instance id of its first attempt, so the id is read from the
+    // record.
     let fleet = call.api.store.view().fleet;
     let Some(instance) = fleet.instance_by_ref(name, id) else {
         return Err(Status::aborted(format!("the record of {id} is gone; run the command again")));
@@ -56,7 +59,8 @@ pub(crate) async fn adopt_instance(
     Ok(Answer { message: AdoptInstanceResponse { instance }, index })
 }
 
-/// Checks the request and carries out steps 1 and 2. Returns the index of the log entry.
+/// Validates the request, tags the machine with its provider, and records it in the log. Returns
+/// the index of the log entry.
 async fn record(
     call: &Call,
     request: &AdoptInstanceRequest,
@@ -65,7 +69,8 @@ async fn record(
 ) -> Result<u64, Status> {
     let AdoptInstanceRequest { provider: name, provider_ref: id, pool, reason } = request;
     let level = fleet.level();
-    // The time of creation is left out: what the machine cost until now does not count against the pool's cost budget.
+    // The creation time is omitted so that the machine's earlier cost does not count against the
+    // pool's cost budget.
     let adopt = AdoptMachine {
         instance_id: format!("i-{}", call.api.new_id().replace('-', "")),
         pool: pool.clone(),
@@ -85,7 +90,8 @@ async fn record(
     let adopt = AdoptMachine { region, zone, instance_type, price_per_hour, ..adopt };
     let author = call.operator_once("AdoptInstance", request);
     let committed = call.propose(Kind::AdoptMachine(adopt), &author).await?;
-    // Below level 2 the target needs an entry of its own. That is safe only in adopt mode, where nothing is scaled down.
+    // Below level 2, the target change needs a separate entry. That is safe only in adopt mode,
+    // where nothing is scaled down.
     if level < LEVEL && fleet.pool(pool).is_some_and(|pool| pool.target != target) {
         let reason = format!("machine {id} was adopted");
         let scale = ScalePool { pool: pool.clone(), target, reason, ..ScalePool::default() };
@@ -110,7 +116,8 @@ async fn read_machine(
     Ok(machine)
 }
 
-/// Checks that the machine runs, and that neither another cluster nor an open launch request of this one owns it.
+/// Checks that the machine is running and does not belong to another cluster or to a pending launch
+/// of this cluster.
 fn check_machine(fleet: &FleetState, cluster_id: &str, machine: &Machine) -> Result<(), String> {
     let Machine { id, state, labels: tags, .. } = machine;
     if *state != MachineState::Running {
@@ -134,7 +141,8 @@ fn check_machine(fleet: &FleetState, cluster_id: &str, machine: &Machine) -> Res
     }
 }
 
-/// Checks that the pool could have launched such a machine, because the machine counts as one of the pool's own.
+/// Checks that the machine's type, region and zone match the pool, because it will count as a
+/// regular instance of the pool.
 fn check_fit(
     fleet: &FleetState,
     request: &AdoptInstanceRequest,
@@ -145,7 +153,8 @@ fn check_fit(
         return Err(format!("pool {name} is not configured"));
     };
     let fits = |what: &str, allowed: &[String], value: &str| {
-        // An empty name is unknown in the machine, and leaves the choice to the provider in the pool.
+        // An empty value on the machine means unknown, and an empty value in the pool means any.
+        // Both match.
         let allows = |one: &String| one.is_empty() || one == value;
         if value.is_empty() || allowed.is_empty() || allowed.iter().any(allows) {
             return Ok(());
@@ -184,7 +193,7 @@ fn tags(cluster_id: String, fleet: &FleetState, instance: &Instance) -> BTreeMap
 fn not_tagged(request: &AdoptInstanceRequest, error: &ProviderError, outcome: &str) -> Status {
     let AdoptInstanceRequest { provider, provider_ref: id, .. } = request;
     let reason = match error {
-        // Its own text calls the request a launch.
+        // This error's default message describes a launch, so only its reason is used.
         ProviderError::Invalid(reason) => reason.clone(),
         other => other.to_string(),
     };

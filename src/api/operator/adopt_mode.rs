@@ -3,10 +3,10 @@ use navarch_proto::api::AdoptMode;
 
 use crate::call::Api;
 
-/// Node ids in an answer at most.
+/// The maximum number of node ids in a response.
 const MAX_IDS: usize = 20;
 
-/// How a restored fleet stands; none: it is not in adopt mode.
+/// Returns the adopt mode status of a restored fleet, or `None` if it is not in adopt mode.
 pub(super) fn adopt_mode(api: &Api, fleet: &FleetState) -> Option<AdoptMode> {
     let adoption = fleet.adoption()?;
     let (unknown_agents, unknown_agent_ids) = unknown_agents(api, fleet);
@@ -21,13 +21,13 @@ pub(super) fn adopt_mode(api: &Api, fleet: &FleetState) -> Option<AdoptMode> {
     })
 }
 
-/// With which the fleet's machines are labelled.
+/// Returns the cluster id that the fleet's machines are tagged with.
 pub(super) fn cluster_id(api: &Api, fleet: &FleetState) -> String {
     let group_id = api.replica().status().cluster_id.unwrap_or_default();
     fleet.cluster_id(&group_id).to_owned()
 }
 
-/// Agents that beat and have not registered: how many, and some of them.
+/// Returns the number of unregistered agents that send heartbeats, and some of their ids.
 pub(super) fn unknown_agents(api: &Api, fleet: &FleetState) -> (u32, Vec<String>) {
     let mut ids = api.liveness.unknown_agents(fleet);
     let count = u32::try_from(ids.len()).unwrap_or(u32::MAX);

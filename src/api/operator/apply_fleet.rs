@@ -10,7 +10,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// The options of a provider that an operator may change. All others are for admins, so that a new option is covered too.
+/// The provider options that the operator role may change. All others require the admin role, so
+/// new options are restricted by default.
 const OPERATOR_OPTIONS: [&str; 10] = [
     "disk_gb",
     "disk_type",
@@ -24,7 +25,8 @@ const OPERATOR_OPTIONS: [&str; 10] = [
     "schedule_timeout",
 ];
 
-/// Replaces the fleet's configuration by a file's, or tells what that would change.
+/// Replaces the fleet configuration with the one in the request. A dry run only reports the
+/// changes.
 pub(crate) async fn apply_fleet(
     call: Call,
     request: ApplyFleetRequest,
@@ -45,10 +47,11 @@ pub(crate) async fn apply_fleet(
         policy.for_first_release().map_err(refused)?;
     }
     let present = view.fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
-    require_known_destinations(&call, &present, &wanted)?;
+    require_admin_for_new_destinations(&call, &present, &wanted)?;
     let left = |block: &str, name: &str| left(&view.fleet, (block, name), request.force);
-    let changes = navarch_config::diff_telling(&present, &wanted, left);
-    // A retry asks the log even then: the first attempt may be what changed it.
+    let changes = navarch_config::diff_with_removal_notes(&present, &wanted, left);
+    // A retry goes through the log even without changes, because the first attempt may have applied
+    // them.
     if request.dry_run || (changes.is_empty() && !call.context.may_be_retry) {
         let message = ApplyFleetResponse { changes, applied: false };
         return Ok(Answer { message, index: view.index });
@@ -65,9 +68,9 @@ pub(crate) async fn apply_fleet(
     Ok(Answer { message, index: committed.index })
 }
 
-/// Who says where calls go, and with which secrets, can have the secrets, and who says what is run on machines can have those: that is
-/// for admins.
-fn require_known_destinations(
+/// Requires the admin role to add an endpoint, a credential, or anything that runs on machines.
+/// Such a change could be used to steal secrets or to take over machines.
+fn require_admin_for_new_destinations(
     call: &Call,
     present: &FleetSpec,
     wanted: &FleetSpec,
@@ -83,16 +86,17 @@ fn require_known_destinations(
     match destinations(wanted).into_iter().find(is_new) {
         None => Ok(()),
         Some((place, _)) => Err(Status::permission_denied(format!(
-            "{place} says where calls go or what machines run, and with which secrets, which only an admin may change; {} is no admin",
+            "only an admin may change {place}, because it controls endpoints, secrets or what \
+             machines run; {} is not an admin",
             principal.name()
         ))),
     }
 }
 
-/// Each address with what is sent there, and the place in the file that names it.
+/// Returns the security-sensitive settings of `spec` as pairs of configuration path and value.
 fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
     let providers = spec.providers.iter().flat_map(provider_destinations);
-    // A key that one pool has may be given to another pool.
+    // SSH keys are not listed per pool, so an operator may add a key that another pool already has.
     let ssh_keys = spec.pools.iter().flat_map(|pool| &pool.ssh_keys);
     let ssh_keys = ssh_keys.map(|key| ("ssh_keys".to_owned(), key.clone()));
     let pools = spec.pools.iter().filter_map(|pool| {
@@ -135,7 +139,7 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         .collect()
 }
 
-/// A provider's own address, and those of its hosts.
+/// Returns the security-sensitive settings of a provider and of its hosts.
 fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
     let fields = [
         ("url", &provider.url),
@@ -160,17 +164,19 @@ fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
     hosts.chain([(place.clone(), sent.clone())]).collect()
 }
 
-/// All of a notifier but its type and time-out, so that a new key is covered too; empty: it calls nobody.
+/// Returns all settings of a notifier except its type and timeout, so that new keys are restricted
+/// by default. Empty if there are no such settings.
 fn notifier_destination(notifier: &NotifierSpec) -> String {
     let destination = NotifierSpec { r#type: String::new(), timeout_ms: 0, ..notifier.clone() };
     if destination == NotifierSpec::default() { String::new() } else { format!("{destination:?}") }
 }
 
-/// What becomes of the machines of a pool or provider that is removed.
+/// Describes what happens to the machines of a removed pool or provider, as a suffix for its line
+/// in the diff.
 fn left(fleet: &FleetState, (block, name): (&str, &str), force: bool) -> String {
     let (machines, verb) = match block {
         "pools" => (fleet.pool_counts(name).occupancy(), "draining"),
-        _ => (fleet.machines_at(name), "after giving back"),
+        _ => (fleet.machines_at(name), "after terminating"),
     };
     let noun = if machines == 1 { "machine" } else { "machines" };
     match (machines, force) {
@@ -184,9 +190,8 @@ fn left(fleet: &FleetState, (block, name): (&str, &str), force: bool) -> String 
 mod destination_tests {
     use super::*;
 
-    /// Without it an operator could have a scheduler's key sent anywhere, or run a program of their own on every new machine.
     #[test]
-    fn schedulers_and_first_boots_are_for_admins() {
+    fn notifier_package_and_ssh_key_changes_require_admin() {
         let of = |key: &str| {
             let text = format!(
                 "providers: {{c: {{type: fake}}}}\npools: {{a: {{provider: c, instance_type: t, max_nodes: 1, {key}}}}}"
@@ -204,9 +209,8 @@ mod destination_tests {
         assert_eq!(of("min_nodes: 1"), of(""));
     }
 
-    /// Without it an operator could run a command as root on hosts, or have any secret sent as a password.
     #[test]
-    fn hosts_and_images_are_for_admins() {
+    fn provider_host_and_image_changes_require_admin() {
         let of = |provider: &str| {
             let text = format!("providers: {{c: {{{provider}}}}}");
             destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)

@@ -5,7 +5,7 @@ use navarch_proto::api::BackupStatus;
 
 use crate::call::Api;
 
-/// What came of the schedule; none: there never was a backup, and none has failed.
+/// Returns the status of scheduled backups, or `None` if no backup has been attempted.
 pub(super) fn backup_status(api: &Api, fleet: &FleetState) -> Option<BackupStatus> {
     let last = api.backups.newest(fleet);
     let leads = api.store.leadership_state().session().is_some();

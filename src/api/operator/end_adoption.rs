@@ -8,12 +8,13 @@ use tonic::Status;
 use super::adopt_mode::unknown_agents;
 use crate::call::{Answer, Api, Call};
 
-/// The controller that lists the providers, as its reports name it.
+/// The report name of the controller that lists the providers' machines in adopt mode.
 const ADOPTER: &str = "adopter";
-/// Lines of one kind in an answer at most.
+/// The maximum number of entries in each list of the response.
 const MAX_LINES: usize = 1_000;
 
-/// Releases a fleet that was restored from a snapshot, or tells what would follow.
+/// Ends adopt mode for a fleet that was restored from a snapshot. A dry run only reports the
+/// consequences.
 pub(crate) async fn end_adoption(
     call: Call,
     request: EndAdoptionRequest,
@@ -26,10 +27,11 @@ pub(crate) async fn end_adoption(
             None => Err(Status::failed_precondition("the fleet is not in adopt mode")),
         };
     }
-    // A retry asks the log even then: the first attempt may have ended it.
+    // Objections apply only while adopt mode is active. A retry must reach the log, because the
+    // first attempt may have ended it.
     if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
         return Err(Status::failed_precondition(format!(
-            "adopt mode should not end yet: {}; solve it, or end it all the same with --force",
+            "adopt mode should not end yet: {}; resolve this, or end it anyway with --force",
             message.objections.join("; ")
         )));
     }
@@ -47,22 +49,23 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
     for lines in [&mut message.terminations, &mut message.unregistered, &mut message.silent_nodes] {
-        cut(lines);
+        truncate_lines(lines);
     }
     message
 }
 
-/// Without a complete listing of every provider, machines that nobody knows would go on costing money.
+/// Returns the reasons not to end adopt mode. Until every provider has been listed, unknown
+/// machines could keep running and incur cost.
 fn objections(api: &Api) -> Vec<String> {
     let reports = (api.reports)();
     match reports.iter().find(|report| report.controller == ADOPTER) {
-        None => vec!["the providers were not listed yet in this leader's session".to_owned()],
+        None => vec!["the current leader has not listed the providers' machines yet".to_owned()],
         Some(report) if report.failed > 0 => vec![report.last_error.clone()],
         Some(_) => Vec::new(),
     }
 }
 
-fn cut(lines: &mut Vec<String>) {
+fn truncate_lines(lines: &mut Vec<String>) {
     let more = lines.len().saturating_sub(MAX_LINES);
     if more > 0 {
         lines.truncate(MAX_LINES);

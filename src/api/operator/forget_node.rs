@@ -6,7 +6,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, require_node_id};
 
-/// Removes a standalone or terminated node from the records.
+/// Deletes the record of a standalone or terminated node.
 pub(crate) async fn forget_node(
     call: Call,
     request: ForgetNodeRequest,
@@ -18,7 +18,7 @@ pub(crate) async fn forget_node(
     Ok(Answer { message: ForgetNodeResponse {}, index: committed.index })
 }
 
-/// Lets a node's machine register with another secret.
+/// Clears a node's secret, so that its agent can register with a new one.
 pub(crate) async fn reset_node_secret(
     call: Call,
     request: ResetNodeSecretRequest,

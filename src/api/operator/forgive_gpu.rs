@@ -7,14 +7,14 @@ use tonic::Status;
 use super::list_given_up_gpus::info;
 use crate::call::{Answer, Call};
 
-/// Lets a GPU back that was given up on.
+/// Releases a GPU from quarantine.
 pub(crate) async fn forgive_gpu(
     call: Call,
     request: ForgiveGpuRequest,
 ) -> Result<Answer<ForgiveGpuResponse>, Status> {
     let author = call.operator_once("ForgiveGpu", &request);
     let fleet = call.api.store.view().fleet;
-    // A retry finds it forgiven already.
+    // On a retry the GPU is already released, so a missing record is not an error.
     let gpu = fleet.given_up_gpu(&request.uuid).map(|gpu| info(&request.uuid, gpu));
     let forgive = ForgiveGpu { uuid: request.uuid, reason: request.reason };
     let committed = call.propose(Kind::ForgiveGpu(forgive), &author).await?;

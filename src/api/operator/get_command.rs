@@ -3,7 +3,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Reads one node command with its result.
+/// Returns one node command with its result.
 pub(crate) async fn get_command(
     call: Call,
     request: GetCommandRequest,
@@ -11,7 +11,7 @@ pub(crate) async fn get_command(
     let view = call.view().await?;
     let Some(command) = view.fleet.command(&request.command_id) else {
         return Err(Status::not_found(format!(
-            "there is no command {:?}; finished ones are kept for 24 hours",
+            "there is no command {:?}; finished commands are kept for 24 hours",
             request.command_id
         )));
     };

@@ -12,7 +12,7 @@ use crate::{
     paging::known_enum,
 };
 
-/// What machines cost, by day, month, pool or provider.
+/// Returns instance costs grouped by day, month, pool or provider.
 pub(crate) async fn get_costs(
     call: Call,
     request: GetCostsRequest,
@@ -27,7 +27,7 @@ pub(crate) async fn get_costs(
         day(request.to.as_ref()).unwrap_or_else(|| now.day()).min(now.day()),
     );
     if days.0 > days.1 {
-        return Err(Status::invalid_argument("from: it is after the last day that was asked for"));
+        return Err(Status::invalid_argument("from: must not be after the last day of the range"));
     }
     Ok(Answer { message: costs(&view.fleet, by, days, now), index: view.index })
 }
@@ -78,7 +78,7 @@ fn add(cost: &mut CostInfo, instance: &Instance) {
     *cost.dollars_an_hour.get_or_insert_default() += instance.price_per_hour;
 }
 
-/// `2026-12-24T00:00:00Z`
+/// Formats a day number as a timestamp, such as `2026-12-24T00:00:00Z`.
 fn date(day: u32) -> String {
     LogTime::of_day(day).to_timestamp().to_string()
 }
@@ -87,9 +87,8 @@ fn date(day: u32) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a day's costs would stand under another date.
     #[test]
-    fn days_have_dates() {
+    fn day_number_is_formatted_as_utc_midnight() {
         assert_eq!(date(20_811), "2026-12-24T00:00:00Z");
     }
 }

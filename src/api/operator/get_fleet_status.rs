@@ -15,19 +15,19 @@ use super::{
 };
 use crate::call::{Answer, Api, Call};
 
-/// Nodes that want attention, in an answer at most.
+/// The maximum number of nodes listed as needing attention.
 const MAX_UNHEALTHY: usize = 20;
 
-/// Nodes that stand for others of their kind, in an answer at most.
+/// The maximum number of example node ids listed per warning.
 const MAX_NAMED: usize = 5;
 
-/// One screen about the fleet, as far as this replica knows.
+/// Returns a summary of the fleet from this replica's local state.
 pub(crate) async fn get_fleet_status(
     call: Call,
     request: GetFleetStatusRequest,
 ) -> Result<Answer<GetFleetStatusResponse>, Status> {
     call.require_member()?;
-    let view = call.known_view();
+    let view = call.local_view();
     let sees_all = call.context.principal.scope().is_all();
     let state_hash = match request.include_state_hash {
         true if sees_all => state_hash(&call.api, &view).await,
@@ -35,7 +35,7 @@ pub(crate) async fn get_fleet_status(
     };
     let fleet = &view.fleet;
     let unhealthy_nodes = fleet
-        .nodes_wanting_attention()
+        .inactive_nodes()
         .filter(|node| !node.is_gone())
         .take(MAX_UNHEALTHY)
         .map(|node| call.api.node_info(&view, node))
@@ -52,7 +52,7 @@ pub(crate) async fn get_fleet_status(
         nodes_by_status: nodes_by_status(&view),
         instances_by_state: instances_by_state(&view),
         pools: fleet.pools().map(|pool| fleet.pool_info(pool)).collect(),
-        // What they say names whatever they deal with.
+        // Controller reports can mention any pool, so scoped tokens do not get them.
         controllers: if sees_all { (call.api.reports)() } else { Vec::new() },
         unhealthy_nodes,
         breakers: open_breakers.iter().map(line).collect(),
@@ -81,23 +81,25 @@ pub(crate) async fn get_fleet_status(
     Ok(Answer { message, index: view.index })
 }
 
-/// Rules that could not be evaluated lately, each with what it met and where; before them, that none of them can be.
+/// Describes the rules that recently failed to evaluate, each with its error and node. If the whole
+/// policy does not compile, that is listed first.
 fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
     let unusable = api.health_evaluator.problem(fleet).map(|problem| {
         let revision = fleet.policy_revision();
         format!(
-            "all of policy revision {revision}, which this replica's build refuses (events are degraded): {problem}"
+            "all of policy revision {revision}, which does not compile on this replica (events \
+             are treated as degraded): {problem}"
         )
     });
     let failed = fleet.rule_remarks().filter(|(key, _)| {
         key.kind == RuleRemarkKind::Failed && fleet.has_rule_remark(key, fleet.log_time())
     });
     let failed = failed
-        .map(|(key, remark)| format!("{} {} (of node {})", key.rule, remark.text, remark.node_id));
+        .map(|(key, remark)| format!("{} {} (on node {})", key.rule, remark.text, remark.node_id));
     unusable.into_iter().chain(failed).collect()
 }
 
-/// Away from the threads that answer calls: it goes through the whole state.
+/// Computes the state hash on a separate thread, because it reads the whole state.
 async fn state_hash(api: &Api, view: &View) -> String {
     let view = view.clone();
     match api.spawner.on_thread("state-hash", move || hex(&view.fleet.hash())) {

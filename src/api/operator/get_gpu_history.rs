@@ -4,7 +4,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// What happened to a GPU, and where it is now.
+/// Returns a GPU's incident history and its current node.
 pub(crate) async fn get_gpu_history(
     call: Call,
     request: GetGpuHistoryRequest,
@@ -12,7 +12,7 @@ pub(crate) async fn get_gpu_history(
     let view = call.view().await?;
     let (fleet, gpu) = (&view.fleet, request.gpu.as_str());
     if gpu.is_empty() {
-        return Err(Status::invalid_argument("gpu is empty; give a GPU's UUID"));
+        return Err(Status::invalid_argument("gpu is empty; send a GPU's UUID"));
     }
     let scope = call.context.principal.scope();
     let quarantined = fleet.given_up_gpu(gpu);
@@ -22,20 +22,22 @@ pub(crate) async fn get_gpu_history(
         .flat_map(|record| record.incidents())
         .filter(|incident| {
             let node = fleet.node(&incident.node_id);
-            // The quarantine outlasts the node's record, so its reason does.
+            // A quarantine outlives the node's record, so the incident that caused it stays visible
+            // too.
             let quarantines = quarantined.is_some_and(|gpu| gpu.at == Some(incident.at));
             let is_own = node.is_some_and(|node| incident.at >= node.pool_since);
             scope.is_all() || is_own || quarantines
         })
         .map(GpuIncident::to_message)
         .collect();
-    // Of all nodes: nobody asks often, and an index of all GPUs of the fleet would cost more than it is worth.
+    // All nodes are scanned, because this call is too rare to justify an index of every GPU.
     let here = fleet.nodes().filter(|node| !node.is_gone()).find(|node| {
         node.id.as_str() == gpu || node.inventory().gpus.iter().any(|one| one.uuid == gpu)
     });
     if incidents.is_empty() && here.is_none() && quarantined.is_none() {
         return Err(Status::not_found(format!(
-            "GPU {gpu:?} is in no node, and nothing happened to it within 90 days; `navarch get NODE` has the UUIDs of a node"
+            "GPU {gpu:?} is in no node and has had no incidents in the last 90 days; `navarch \
+             get NODE` shows the UUIDs of a node's GPUs"
         )));
     }
     let message = GetGpuHistoryResponse {

@@ -4,7 +4,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call, require_node_id};
 
-/// What a node's last heartbeat said of its GPUs; the leader knows it.
+/// Returns the GPU metrics from a node's last heartbeat. Only the leader has them.
 pub(crate) async fn get_node_metrics(
     call: Call,
     request: GetNodeMetricsRequest,
@@ -14,7 +14,7 @@ pub(crate) async fn get_node_metrics(
     let Some(node) = view.fleet.node(&request.node_id) else {
         return Err(Status::not_found(format!("node {} is not registered", request.node_id)));
     };
-    let known = call.api.gpu_figures.of(node.number);
+    let known = call.api.gpu_metrics_cache.of(node.number);
     let message = match known {
         None => GetNodeMetricsResponse::default(),
         Some((at_ms, gpu_metrics)) => GetNodeMetricsResponse {

@@ -6,7 +6,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Reads one pool.
+/// Returns one pool.
 pub(crate) async fn get_pool(
     call: Call,
     request: GetPoolRequest,
@@ -16,19 +16,19 @@ pub(crate) async fn get_pool(
     Ok(Answer { message: GetPoolResponse { pool }, index: view.index })
 }
 
-/// A pool as the wire shows it, or the error that names it.
+/// Returns the API message for the pool `name`, or a not-found error.
 pub(super) fn pool_info(fleet: &FleetState, name: &str) -> Result<PoolInfo, Status> {
     match fleet.pool(name) {
-        Some(pool) => Ok(shown(fleet, pool)),
+        Some(pool) => Ok(detailed_info(fleet, pool)),
         None => Err(Status::not_found(format!(
             "there is no pool {name:?}; `navarch pool list` shows them"
         ))),
     }
 }
 
-/// A pool with the count of its drifted machines, and the name of whoever decided last: the configured strategy, or an own
-/// autoscaler of the program that led then.
-pub(super) fn shown(fleet: &FleetState, pool: &Pool) -> PoolInfo {
+/// Converts a pool to its API message. Adds the number of drifted instances and the name of the
+/// autoscaler that made the last decision, which may be a custom one.
+pub(super) fn detailed_info(fleet: &FleetState, pool: &Pool) -> PoolInfo {
     let mut info = fleet.pool_info(pool);
     let drifted = fleet.pool_spec(pool.name.as_str()).map(|spec| drifted(fleet, spec).len());
     info.drifted = u32::try_from(drifted.unwrap_or_default()).unwrap_or(u32::MAX);

@@ -9,7 +9,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Lists every breaker that there could be, the fleet's first.
+/// Lists all possible breakers, starting with the fleet breaker.
 pub(crate) async fn list_breakers(
     call: Call,
     _: ListBreakersRequest,
@@ -25,13 +25,13 @@ pub(crate) async fn list_breakers(
     Ok(Answer { message: ListBreakersResponse { breakers }, index: view.index })
 }
 
-/// The breaker that a caller names; a zone's bare name will do where only one zone has it. Whether there is such a
-/// group, apply says.
+/// Resolves a breaker's scope and name to its key. A bare zone name is accepted if it is
+/// unambiguous. The state machine checks that the pool or zone exists.
 pub(super) fn named(fleet: &FleetState, scope: &str, name: &str) -> Result<BreakerKey, Status> {
     let scope =
         BreakerScope::ALL.into_iter().find(|one| one.as_str() == scope).ok_or_else(|| {
             Status::invalid_argument(format!(
-                "{scope:?} is no scope of a breaker; give fleet, pool or zone"
+                "{scope:?} is not a breaker scope; use fleet, pool or zone"
             ))
         })?;
     let key = BreakerKey { scope, name: Arc::from(name) };
@@ -45,7 +45,7 @@ pub(super) fn named(fleet: &FleetState, scope: &str, name: &str) -> Result<Break
         several => {
             let names: Vec<_> = several.iter().map(|(zone, _)| zone.to_string()).collect();
             Err(Status::invalid_argument(format!(
-                "{} zones are called {name:?}; give one in full: {}",
+                "{} zones are called {name:?}; use one of the full names: {}",
                 several.len(),
                 names.join(", ")
             )))
@@ -53,7 +53,7 @@ pub(super) fn named(fleet: &FleetState, scope: &str, name: &str) -> Result<Break
     }
 }
 
-/// A scope as proposals name it.
+/// Converts a breaker scope to its protobuf enum.
 pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
     match scope {
         BreakerScope::Fleet => fleet::BreakerScope::Fleet,
@@ -62,7 +62,7 @@ pub(super) fn wire_scope(scope: BreakerScope) -> fleet::BreakerScope {
     }
 }
 
-/// One breaker in a line: `pool training is open: 6 silent of 9 ...`.
+/// Summarizes a breaker in one line, such as `pool training is open: 6 silent of 9 ...`.
 pub(super) fn line(info: &BreakerInfo) -> String {
     let name = match (info.scope.as_str(), info.name.as_str()) {
         ("fleet", _) => "the fleet".to_owned(),
@@ -80,9 +80,8 @@ pub(super) fn line(info: &BreakerInfo) -> String {
 mod tests {
     use super::*;
 
-    /// Without it an override could meet another zone than the one that was meant, or a scope that nobody knows.
     #[test]
-    fn scopes_are_words_and_names_are_kept() {
+    fn breaker_scope_and_name_resolve_to_a_key() {
         let fleet = FleetState::default();
         assert_eq!(named(&fleet, "pool", "a").unwrap(), BreakerKey::pool("a"));
         assert_eq!(&*named(&fleet, "zone", "a/b/c").unwrap().name, "a/b/c");

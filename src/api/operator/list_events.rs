@@ -9,12 +9,12 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Events in an answer unless the caller says otherwise.
+/// The default number of events per response.
 const DEFAULT_LIMIT: u32 = 1_000;
-/// Events in an answer at most.
+/// The maximum number of events per response.
 const MAX_LIMIT: u32 = 10_000;
 
-/// Reads the journal from an index on.
+/// Lists the events after a given index of the event log.
 pub(crate) async fn list_events(
     call: Call,
     request: ListEventsRequest,
@@ -24,7 +24,7 @@ pub(crate) async fn list_events(
         0 => DEFAULT_LIMIT,
         limit => limit.min(MAX_LIMIT),
     };
-    let wanted = Wanted {
+    let wanted = EventFilter {
         scope: call.context.principal.scope(),
         subject: request.subject,
         actor: request.actor,
@@ -52,19 +52,20 @@ pub(crate) async fn list_events(
     Ok(Answer { message, index: view.index })
 }
 
-/// Which events a caller wants, and may see.
-pub(super) struct Wanted {
+/// An event filter, made of the caller's criteria and its token scope.
+pub(super) struct EventFilter {
     pub(super) scope: Scope,
     pub(super) subject: String,
     pub(super) actor: String,
     pub(super) audit: bool,
     pub(super) kind: String,
-    /// From one time on, and before another, in milliseconds since the Unix epoch.
+    /// The inclusive start and exclusive end of the time range, in milliseconds since the Unix
+    /// epoch.
     pub(super) times: (Option<u64>, Option<u64>),
 }
 
-impl Wanted {
-    /// Whether it is every event that there is.
+impl EventFilter {
+    /// Returns whether the filter matches every event.
     pub(super) fn is_all(&self) -> bool {
         self.scope.is_all()
             && [&self.subject, &self.actor, &self.kind].iter().all(|text| text.is_empty())
@@ -85,7 +86,8 @@ impl Wanted {
     }
 }
 
-/// Whether an event is about `subject`: `node/<id>`, or the bare id, or the UUID of a GPU that it names; empty is everything.
+/// Returns whether an event is about `subject`, given as `node/<id>`, a bare id or a GPU UUID. An
+/// empty subject matches every event.
 pub(super) fn concerns(event: &FleetEvent, subject: &str) -> bool {
     subject.is_empty()
         || event.subject == subject
@@ -93,26 +95,26 @@ pub(super) fn concerns(event: &FleetEvent, subject: &str) -> bool {
         || event.changes.iter().any(|change| change.field == "gpu" && change.after == subject)
 }
 
-/// The error for a resumption from before the oldest event kept.
+/// Fails if the events after `since` are no longer retained.
 pub(super) fn check_kept(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let first = fleet.first_event_index();
     if since.saturating_add(1) < first {
         return Err(Status::out_of_range(format!(
-            "events after {since} are no longer kept; the oldest is {first}: read from there, knowing \
-             that some are missed"
+            "events after {since} are no longer kept; the oldest is {first}: resume from there, \
+             accepting that some events are missed"
         )));
     }
     Ok(())
 }
 
-/// The error for a resumption from beyond the newest event: what was seen was of another history, from before a restore. A state
-/// that may lag says nothing of that.
+/// Fails if `since` is beyond the newest event, which means that the caller saw it before a
+/// restore. Call this only with up-to-date state.
 pub(super) fn check_happened(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let last = fleet.last_event_index();
     if since > last {
         return Err(Status::out_of_range(format!(
-            "there is no event {since} yet, the newest is {last}: the group was restored from a snapshot since \
-             it was seen; read anew, without `since`, or from where the snapshot ends"
+            "there is no event {since} yet, the newest is {last}: the group has been restored \
+             from a snapshot; start again without `since`, or from the snapshot's last event"
         )));
     }
     Ok(())

@@ -4,7 +4,7 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Lists the GPUs that machines were given up on for, ordered by UUID.
+/// Lists quarantined GPUs, sorted by UUID.
 pub(crate) async fn list_given_up_gpus(
     call: Call,
     _: ListGivenUpGpusRequest,
@@ -14,7 +14,7 @@ pub(crate) async fn list_given_up_gpus(
     Ok(Answer { message: ListGivenUpGpusResponse { gpus }, index: view.index })
 }
 
-/// Such a GPU as the wire shows it.
+/// Converts a quarantined GPU to its API message.
 pub(super) fn info(uuid: &str, gpu: &QuarantinedGpu) -> GivenUpGpuInfo {
     GivenUpGpuInfo {
         uuid: uuid.to_owned(),

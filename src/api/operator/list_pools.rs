@@ -1,15 +1,15 @@
 use navarch_proto::api::{ListPoolsRequest, ListPoolsResponse};
 use tonic::Status;
 
-use super::get_pool::shown;
+use super::get_pool::detailed_info;
 use crate::call::{Answer, Call};
 
-/// Lists pools, ordered by name.
+/// Lists pools, sorted by name.
 pub(crate) async fn list_pools(
     call: Call,
     _: ListPoolsRequest,
 ) -> Result<Answer<ListPoolsResponse>, Status> {
     let view = call.view().await?;
-    let pools = view.fleet.pools().map(|pool| shown(&view.fleet, pool)).collect();
+    let pools = view.fleet.pools().map(|pool| detailed_info(&view.fleet, pool)).collect();
     Ok(Answer { message: ListPoolsResponse { pools }, index: view.index })
 }

@@ -1,4 +1,5 @@
-//! `navarch.OperatorService`: pools, breakers, GPUs that were given up on, the fleet's configuration, node commands, journal and status.
+//! Handlers for `navarch.OperatorService`: pools, breakers, quarantined GPUs, fleet configuration,
+//! node commands, the event log and status.
 
 mod adopt_instance;
 mod adopt_mode;

@@ -10,7 +10,7 @@ use tonic::Status;
 use super::list_breakers::{named, wire_scope};
 use crate::call::{Answer, Call};
 
-/// Forces a breaker closed or open for a while.
+/// Forces a breaker open or closed for a limited time.
 pub(crate) async fn override_breaker(
     call: Call,
     request: OverrideBreakerRequest,
@@ -18,7 +18,7 @@ pub(crate) async fn override_breaker(
     let author = call.operator_once("OverrideBreaker", &request);
     let key = named(&call.api.store.view().fleet, &request.scope, &request.name)?;
     let force = if request.open { BreakerForce::Open } else { BreakerForce::Closed };
-    let order = OverrideBreaker {
+    let override_request = OverrideBreaker {
         scope: wire_scope(key.scope).into(),
         name: key.name.to_string(),
         force: force.into(),
@@ -26,20 +26,20 @@ pub(crate) async fn override_breaker(
         reason: request.reason,
         breaker_revision: 0,
     };
-    let committed = call.propose(Kind::OverrideBreaker(order), &author).await?;
+    let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
     Ok(Answer { message: OverrideBreakerResponse { breaker }, index: committed.index })
 }
 
-/// Ends an override.
+/// Removes a breaker's override.
 pub(crate) async fn reset_breaker(
     call: Call,
     request: ResetBreakerRequest,
 ) -> Result<Answer<ResetBreakerResponse>, Status> {
     let author = call.operator_once("ResetBreaker", &request);
     let key = named(&call.api.store.view().fleet, &request.scope, &request.name)?;
-    let order = OverrideBreaker {
+    let override_request = OverrideBreaker {
         scope: wire_scope(key.scope).into(),
         name: key.name.to_string(),
         force: BreakerForce::None.into(),
@@ -47,7 +47,7 @@ pub(crate) async fn reset_breaker(
         reason: request.reason,
         breaker_revision: 0,
     };
-    let committed = call.propose(Kind::OverrideBreaker(order), &author).await?;
+    let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
     let now = LogTime::from_ms(call.api.store.log_time_ms());
     let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
     Ok(Answer { message: ResetBreakerResponse { breaker }, index: committed.index })

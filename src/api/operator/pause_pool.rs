@@ -10,7 +10,7 @@ use tonic::Status;
 use super::get_pool::pool_info;
 use crate::call::{Answer, Call};
 
-/// Pauses a pool, or resumes it.
+/// Pauses or resumes a pool.
 pub(crate) async fn pause_pool(
     call: Call,
     request: PausePoolRequest,
@@ -32,7 +32,8 @@ pub(crate) async fn pause_pool(
     Ok(Answer { message: PausePoolResponse { pool }, index: committed.index })
 }
 
-/// The level of the group that a request needs: a leader at level 0 would pause without an end.
+/// Returns the feature level that a pause request needs. A leader at level 0 would ignore the
+/// duration and pause indefinitely.
 pub(crate) fn level_of_pause(frame: &Bytes) -> u32 {
     let request = frame::decode::<PausePoolRequest>(frame.clone());
     request.map_or(0, |request| u32::from(request.duration_ms != 0))

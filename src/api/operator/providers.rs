@@ -1,4 +1,4 @@
-//! What people ask providers through the group.
+//! Handlers that query a provider on behalf of an operator.
 
 use std::{sync::Arc, time::Duration};
 
@@ -16,14 +16,15 @@ use tonic::Status;
 use super::adopt_mode::cluster_id;
 use crate::call::{Answer, Call};
 
-/// Makes the provider that a configuration names, or says why it cannot be called.
+/// A callback that builds the client for a configured provider, or returns the reason it cannot be
+/// used.
 pub type ProviderSource =
     Arc<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
 
-/// How long a provider may take to answer a person.
-const PATIENCE: Duration = Duration::from_secs(25);
+/// The timeout for a provider call made on behalf of an operator.
+const PROVIDER_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Lists what a provider rents out.
+/// Lists the instance types that a provider offers.
 pub(crate) async fn list_instance_types(
     call: Call,
     request: ListInstanceTypesRequest,
@@ -50,7 +51,7 @@ fn info(provider: &str, one: InstanceType) -> InstanceTypeInfo {
     }
 }
 
-/// Tries what Navarch needs of a provider, and buys nothing.
+/// Checks the provider access that Navarch needs, without launching anything.
 pub(crate) async fn check_provider(
     call: Call,
     request: CheckProviderRequest,
@@ -68,21 +69,24 @@ pub(crate) async fn check_provider(
         Err(status) => note("configuration", Err(status.message().to_owned())),
         Ok(provider) => {
             let count = |what: &str, count: usize| Ok(format!("{count} {what}"));
-            let said = |error: ProviderError| Err(error.to_string());
+            let to_message = |error: ProviderError| Err(error.to_string());
             let cluster_id = cluster_id(&call.api, &view.fleet);
             let label = (labels::CLUSTER, cluster_id.as_str());
             let listed = within(&call, provider.list(label)).await;
             note(
                 "list machines",
-                listed.map_or_else(said, |one| count("of this group", one.len())),
+                listed.map_or_else(to_message, |one| count("in this group", one.len())),
             );
             let types = within(&call, provider.instance_types()).await;
             note(
                 "list instance types",
-                types.map_or_else(said, |one| count("with GPUs", one.len())),
+                types.map_or_else(to_message, |one| count("with GPUs", one.len())),
             );
             if let Some(result) = provider.may_order().await {
-                note("buy machines", result.map_or_else(said, |()| Ok("allowed".to_owned())));
+                note(
+                    "launch machines",
+                    result.map_or_else(to_message, |()| Ok("allowed".to_owned())),
+                );
             }
         }
     }
@@ -97,20 +101,22 @@ pub(super) fn provider(
     let Some(spec) = fleet.provider_spec(name) else {
         let known = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();
         let known = known.map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ");
-        let message = format!("there is no provider {name:?}; the configuration has: {known}");
+        let message = format!("there is no provider {name:?}; configured providers: {known}");
         return Err(Status::not_found(message));
     };
     let source = call.api.providers.get();
-    let source = source.ok_or_else(|| Status::unavailable("this replica calls no providers"))?;
+    let source = source
+        .ok_or_else(|| Status::unavailable("this replica is not set up to call providers"))?;
     source(spec).map_err(Status::failed_precondition)
 }
 
 pub(super) async fn within<T>(
     call: &Call,
-    asked: impl Future<Output = Result<T, ProviderError>>,
+    provider_call: impl Future<Output = Result<T, ProviderError>>,
 ) -> Result<T, ProviderError> {
-    let late = |_| Err(ProviderError::Unanswered(format!("no answer within {PATIENCE:?}")));
-    call.api.clock().timeout(PATIENCE, asked).await.unwrap_or_else(late)
+    let late =
+        |_| Err(ProviderError::Unanswered(format!("no response within {PROVIDER_TIMEOUT:?}")));
+    call.api.clock().timeout(PROVIDER_TIMEOUT, provider_call).await.unwrap_or_else(late)
 }
 
 pub(super) fn refused(error: &ProviderError) -> Status {

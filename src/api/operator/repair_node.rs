@@ -8,7 +8,8 @@ use tonic::Status;
 use super::explain::next_repair;
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// Has a node repaired now: it is unhealthy by an operator's word, and what follows is what follows from any such verdict.
+/// Starts a repair by recording an unhealthy verdict on the operator's behalf. The normal repair
+/// flow then applies.
 pub(crate) async fn repair_node(
     call: Call,
     request: RepairNodeRequest,
@@ -20,7 +21,7 @@ pub(crate) async fn repair_node(
     let action = RepairAction::named(&request.action).ok_or_else(|| {
         let known = RepairAction::ALL.map(RepairAction::name).join(", ");
         Status::invalid_argument(format!(
-            "action {:?} is no repair; give one of {known}",
+            "{:?} is not a repair action; use one of {known}",
             request.action
         ))
     })?;
@@ -53,7 +54,7 @@ pub(crate) async fn repair_node(
     Ok(Answer { message, index: committed.index })
 }
 
-/// Whether anybody could carry it out.
+/// Checks that the repair action can be performed on the node.
 fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), String> {
     let (id, name) = (&node.id, action.name());
     if node.is_gone() {
@@ -63,24 +64,28 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
     let held = pool.and_then(|pool| fleet.pool(pool.as_str())).filter(|pool| pool.paused);
     if let Some(pool) = held {
         return Err(format!(
-            "pool {} is paused, and nothing is repaired in it; `navarch pool resume {}` first",
+            "pool {} is paused, so no repairs run in it; run `navarch pool resume {}` first",
             pool.name, pool.name
         ));
     }
     match action {
         RepairAction::Replace if node.instance_id.is_none() => Err(format!(
-            "node {id} runs on a machine that somebody else rents: there is no other to take its place"
+            "node {id} is a standalone node that Navarch did not launch, so it cannot be replaced"
         )),
         RepairAction::RepairHost if node.instance_id.is_none() => Err(format!(
-            "node {id} runs on a machine that somebody else rents: report its host there"
+            "node {id} is a standalone node that Navarch did not launch; report the host to its \
+             provider yourself"
         )),
         RepairAction::RepairHost if node.boot_id().is_empty() => Err(format!(
-            "the agent of node {id} reports no boot id, which shows the end of a repair; upgrade it"
+            "the agent of node {id} reports no boot id, which is needed to detect the end of a \
+             repair; upgrade the agent"
         )),
         RepairAction::RepairHost | RepairAction::Replace => Ok(()),
         _ if node.is_lost() => {
             let at = LogTime::to_timestamp(fleet.log_time());
-            Err(format!("node {id} is lost as of {at}: its agent cannot be told to {name}"))
+            Err(format!(
+                "node {id} is lost as of {at}: its agent cannot receive the {name} command"
+            ))
         }
         _ if !node.allows_repair(action) => Err(format!(
             "the agent of node {id} may not {name}; start it with --diagnostic \"{name}=/PROGRAM\""

@@ -8,8 +8,8 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Keeps a pool's figures until they expire. The call is idempotent by nature, and may come every few seconds
-/// for each pool, so its outcome is not remembered.
+/// Stores a pool's metrics until they expire. The call is naturally idempotent and may arrive every
+/// few seconds per pool, so its outcome is not stored.
 pub(crate) async fn report_pool_metrics(
     call: Call,
     request: ReportPoolMetricsRequest,

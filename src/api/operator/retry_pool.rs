@@ -7,7 +7,7 @@ use tonic::Status;
 use super::get_pool::pool_info;
 use crate::call::{Answer, Call};
 
-/// Lets a pool order machines at once again.
+/// Clears a pool's launch backoff, so that it launches instances again immediately.
 pub(crate) async fn retry_pool(
     call: Call,
     request: RetryPoolRequest,

@@ -16,10 +16,10 @@ use crate::{
     errors::from_rejection,
 };
 
-/// How long a manual target holds the autoscaler off unless the caller says otherwise: one hour.
+/// How long a manual target suspends the autoscaler by default: one hour.
 const DEFAULT_HOLD_MS: u64 = 3_600_000;
 
-/// Sets a pool's target within its limits, or tells which machines would go.
+/// Sets a pool's target within its limits. A dry run only reports which instances would be removed.
 pub(crate) async fn scale_pool(
     call: Call,
     request: ScalePoolRequest,
@@ -48,7 +48,7 @@ pub(crate) async fn scale_pool(
     Ok(Answer { message: ScalePoolResponse { pool, surplus }, index: committed.index })
 }
 
-/// The machines that go for the pool to have as many as it is to have.
+/// Returns the instances that would be removed to reach the requested size.
 fn leaving(api: &Api, fleet: &FleetState, request: &ScalePoolRequest) -> Vec<SurplusInstance> {
     let last_seen = |node: &Node| api.liveness.last_seen(fleet, node.number);
     let order = removal_order(fleet, (&request.name, request.nodes), last_seen).into_iter();
@@ -62,7 +62,8 @@ fn leaving(api: &Api, fleet: &FleetState, request: &ScalePoolRequest) -> Vec<Sur
     order.take(surplus(fleet, &request.name, request.nodes)).map(line).collect()
 }
 
-/// The level of the group that a request needs: a leader at level 0 would scale the pool for a dry run, too.
+/// Returns the feature level that a scale request needs. A leader at level 0 would ignore `dry_run`
+/// and really scale the pool.
 pub(crate) fn level_of_scale(frame: &Bytes) -> u32 {
     let request = frame::decode::<ScalePoolRequest>(frame.clone());
     request.map_or(0, |request| u32::from(request.dry_run || !request.reason.is_empty()))

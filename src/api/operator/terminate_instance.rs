@@ -11,7 +11,7 @@ use crate::{
     call::{Answer, Call},
 };
 
-/// Gives a machine back. One whose node may have work stays unless the caller insists.
+/// Terminates an instance. Unless forced, fails if its node may still be running work.
 pub(crate) async fn terminate_instance(
     call: Call,
     request: TerminateInstanceRequest,
@@ -34,7 +34,7 @@ pub(crate) async fn terminate_instance(
     Ok(Answer { message: TerminateInstanceResponse { instance }, index: committed.index })
 }
 
-/// A drained node has no work, and neither has a machine that no node runs on.
+/// Checks that the instance has no node, or that its node is drained or terminated.
 fn require_no_work(fleet: &FleetState, instance: &Instance) -> Result<(), Status> {
     let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return Ok(()) };
     match node.administrative {
@@ -50,7 +50,7 @@ fn require_no_work(fleet: &FleetState, instance: &Instance) -> Result<(), Status
     }
 }
 
-/// A leader of the release before does not have the method.
+/// Returns feature level 1, because a leader of the first release lacks this method.
 pub(crate) fn level_of_termination(_: &Bytes) -> u32 {
     1
 }

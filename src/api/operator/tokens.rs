@@ -1,4 +1,5 @@
-//! The tokens of people and programs. Their secrets never come here: whoever makes one keeps it, and the group gets its hash.
+//! Handlers for named tokens. The client generates each secret and sends only its hash, so secrets
+//! never reach the group.
 
 use navarch_fleet::{LogTime, Scope, Token};
 use navarch_proto::{
@@ -13,12 +14,12 @@ use tonic::Status;
 
 use crate::call::{Answer, Call};
 
-/// Admits whoever has a secret.
+/// Creates a named token from the hash of its secret.
 pub(crate) async fn create_token(
     call: Call,
     request: CreateTokenRequest,
 ) -> Result<Answer<CreateTokenResponse>, Status> {
-    require_present_secret(&call)?;
+    require_current_secret(&call)?;
     let author = call.operator_once("CreateToken", &request);
     let expires_ms = expiry(&call, request.expires_in_ms);
     let create = CreateToken {
@@ -36,35 +37,37 @@ pub(crate) async fn create_token(
     Ok(Answer { message: CreateTokenResponse { expires_at }, index: committed.index })
 }
 
-/// Refuses whoever comes with a secret that was changed, perhaps because it was stolen.
-fn require_present_secret(call: &Call) -> Result<(), Status> {
+/// Rejects a caller that uses a rotated secret, which may have been stolen.
+fn require_current_secret(call: &Call) -> Result<(), Status> {
     if call.context.principal.is_by_old_secret() {
         return Err(Status::permission_denied(format!(
-            "the secret of {} was changed, and the old one changes no tokens; use the new one",
+            "the secret of {} was rotated, and the old secret cannot change tokens; use the new \
+             one",
             call.context.principal.name()
         )));
     }
     Ok(())
 }
 
-/// Gives a token another secret. Everybody may do that to their own, which then lives no longer than it would have.
+/// Replaces a token's secret. Callers other than admins may rotate only their own token and cannot
+/// extend its lifetime.
 pub(crate) async fn rotate_token(
     call: Call,
     request: RotateTokenRequest,
 ) -> Result<Answer<RotateTokenResponse>, Status> {
-    require_present_secret(&call)?;
+    require_current_secret(&call)?;
     let author = call.operator_once("RotateToken", &request);
     let principal = &call.context.principal;
     let is_admin = principal.role() == Some(TokenRole::Admin);
     if !is_admin && author.actor != format!("token:{}", request.name) {
         return Err(Status::permission_denied(format!(
-            "{} may change the secret of its own token only; an admin can change others",
+            "{} may rotate its own token only; an admin can rotate others",
             author.actor
         )));
     }
     if !is_admin && !request.keep_lifetime {
         return Err(Status::permission_denied(
-            "only an admin can say when a token ends; leave --expires out to change the secret alone",
+            "only an admin can set a token's expiry; omit --expires to rotate only the secret",
         ));
     }
     let expires_ms = expiry(&call, request.expires_in_ms);
@@ -83,19 +86,19 @@ pub(crate) async fn rotate_token(
     Ok(Answer { message: RotateTokenResponse { expires_at }, index: committed.index })
 }
 
-/// Admits nobody by a token any more.
+/// Revokes a named token.
 pub(crate) async fn revoke_token(
     call: Call,
     request: RevokeTokenRequest,
 ) -> Result<Answer<RevokeTokenResponse>, Status> {
-    require_present_secret(&call)?;
+    require_current_secret(&call)?;
     let author = call.operator_once("RevokeToken", &request);
     let revoke = RevokeToken { name: request.name, reason: request.reason };
     let committed = call.propose(Kind::RevokeToken(revoke), &author).await?;
     Ok(Answer { message: RevokeTokenResponse {}, index: committed.index })
 }
 
-/// All tokens, by name, without anything that admits.
+/// Lists all tokens, sorted by name and without their secret hashes.
 pub(crate) async fn list_tokens(
     call: Call,
     _: ListTokensRequest,
@@ -106,7 +109,7 @@ pub(crate) async fn list_tokens(
     Ok(Answer { message: ListTokensResponse { tokens }, index: view.index })
 }
 
-/// Who calls, and what the caller may do.
+/// Returns the caller's identity and permissions.
 pub(crate) async fn who_am_i(
     call: Call,
     _: WhoAmIRequest,
@@ -140,7 +143,7 @@ fn info(token: &Token) -> TokenInfo {
     }
 }
 
-/// 0: never.
+/// Converts a lifetime to an expiry time in log time. 0 means that the token never expires.
 fn expiry(call: &Call, expires_in_ms: u64) -> u64 {
     if expires_in_ms == 0 { 0 } else { call.api.store.log_time_ms().saturating_add(expires_in_ms) }
 }

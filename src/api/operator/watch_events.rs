@@ -5,43 +5,43 @@ use futures::{Stream, StreamExt as _};
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, Instant};
 use navarch_proto::api::{FleetEvent, WatchEventsRequest};
-use navarch_store::PacedViews;
+use navarch_store::ThrottledViews;
 use prost::Message as _;
 use tonic::Status;
 
-use super::list_events::{Wanted, check_happened, check_kept};
+use super::list_events::{EventFilter, check_happened, check_kept};
 use crate::{
     auth::principal::Principal,
     call::{Call, Consistency},
-    watchers::{MOST_EVENTS, SHORTEST_REST, WatcherGuard, Watchers, framed},
+    watchers::{MAX_CHUNK_EVENTS, MIN_POLL_INTERVAL, WatcherGuard, Watchers, framed},
 };
 
-/// Follows the journal, as gRPC frames with any number of events each. The journal is state, so a watch resumed on any
-/// replica misses and repeats nothing.
+/// Streams the event log as chunks of gRPC frames. The event log is replicated, so a watch can
+/// resume on any replica without missing or repeating events.
 pub(crate) async fn watch_event_frames(
     call: Call,
     request: WatchEventsRequest,
 ) -> Result<impl Stream<Item = Result<Bytes, Status>> + Send + use<>, Status> {
     follow(call, request, |watch, fleet| {
-        let piece = match watch.wanted.is_all() {
+        let chunk = match watch.wanted.is_all() {
             true => watch.watchers.frames_after(fleet, watch.seen)?,
             false => framed(fleet, watch.seen, |event| watch.wanted.has(event))?,
         };
-        let Some((last, frames)) = piece else { return Ok(None) };
+        let Some((last, frames)) = chunk else { return Ok(None) };
         watch.seen = last;
         Ok((!frames.is_empty()).then(|| (frames.len(), frames)))
     })
     .await
 }
 
-/// The same, event by event.
+/// Streams the event log one event at a time.
 pub(crate) async fn watch_events(
     call: Call,
     request: WatchEventsRequest,
 ) -> Result<impl Stream<Item = Result<FleetEvent, Status>> + Send + use<>, Status> {
     let batches = follow(call, request, |watch, fleet| {
         let (mut batch, mut bytes) = (Vec::new(), 0);
-        for event in fleet.events_since(watch.seen, MOST_EVENTS) {
+        for event in fleet.events_since(watch.seen, MAX_CHUNK_EVENTS) {
             watch.seen = event.index;
             if watch.wanted.has(event) {
                 bytes += event.encoded_len();
@@ -56,7 +56,8 @@ pub(crate) async fn watch_events(
     Ok(batches.await?.flat_map(one_by_one))
 }
 
-/// Takes from the journal by `take` whenever there is more; it answers how many bytes it took, too.
+/// Calls `take` whenever there are new events and streams its results. `take` also returns the
+/// number of bytes, for rate limiting.
 async fn follow<T, F>(
     call: Call,
     request: WatchEventsRequest,
@@ -73,12 +74,12 @@ where
         check_happened(&view.fleet, since)?;
     }
     let watch = Watch {
-        views: call.api.store.paced_views(SHORTEST_REST),
+        views: call.api.store.paced_views(MIN_POLL_INTERVAL),
         watchers: Arc::clone(&call.api.watchers),
         _guard: call.api.watchers.enter(),
         seen: since,
         known: view.fleet.last_event_index(),
-        wanted: Wanted {
+        wanted: EventFilter {
             scope: call.context.principal.scope(),
             subject: request.subject,
             actor: request.actor,
@@ -100,28 +101,29 @@ where
             }
         }
     });
-    // An open watch would hold up a graceful stop.
+    // The stream ends on shutdown, because an open watch would block a graceful stop.
     let closing = call.api.closing.clone().cancelled_owned();
     Ok(taken.take_until(closing))
 }
 
 struct Watch {
-    views: PacedViews,
+    views: ThrottledViews,
     watchers: Arc<Watchers>,
     _guard: WatcherGuard,
     seen: u64,
-    /// The last event of the state that was last waited for.
+    /// The index of the last event in the most recently awaited state.
     known: u64,
-    wanted: Wanted,
+    wanted: EventFilter,
     principal: Principal,
     clock: Clock,
-    /// It has had its share of what watchers are sent until then.
+    /// The earliest time at which the shared rate limit allows the next send.
     not_before: Instant,
 }
 
 impl Watch {
-    /// Waits until `take` has something; a watcher so slow that the journal ran past it is told. No state of the fleet
-    /// is held meanwhile: it would stay in memory for as long as somebody does not read.
+    /// Waits until `take` returns something. Fails if the watcher has fallen behind the event log's
+    /// retention. Holds no fleet state between calls, because a stalled client would keep it in
+    /// memory.
     async fn next<T>(
         &mut self,
         take: impl Fn(&mut Self, &FleetState) -> Result<Option<(usize, T)>, Status>,
@@ -129,20 +131,20 @@ impl Watch {
         self.clock.sleep_until(self.not_before).await;
         loop {
             if self.seen >= self.known {
-                let stopping = "this replica is stopping; resume at another";
+                let stopping = "this replica is stopping; resume on another replica";
                 self.views.set_rest(self.watchers.rest());
                 let view = self.views.next().await;
                 let view = view.ok_or_else(|| Status::unavailable(stopping))?;
                 self.known = view.fleet.last_event_index();
             }
             let fleet = self.views.newest().fleet;
-            self.principal.check_still(&fleet, fleet.log_time())?;
+            self.principal.revalidate(&fleet, fleet.log_time())?;
             check_kept(&fleet, self.seen)?;
             if let Some((bytes, taken)) = take(self, &fleet)? {
                 self.not_before = self.watchers.charge(bytes, self.clock.now());
                 return Ok(taken);
             }
-            // One that looks for little in much must not keep the others from being served.
+            // A watcher with a narrow filter can scan for a long time, so it yields to other tasks.
             tokio::task::yield_now().await;
         }
     }

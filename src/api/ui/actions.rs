@@ -1,4 +1,5 @@
-//! What forms do: the methods that the command line calls, with the same rights and in the same journal.
+//! Form handlers. They call the same API methods as the CLI, with the same authorization and event
+//! logging.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -26,8 +27,8 @@ use tower::ServiceExt as _;
 use super::{
     Named, Ui, failed,
     faults::{Faults, confirmation},
-    page::{PATIENCE, Seen},
-    words,
+    format,
+    page::{CALL_TIMEOUT, PageContext},
 };
 use crate::{
     auth::principal::Principal,
@@ -45,7 +46,7 @@ pub(super) struct ActionForm {
     #[serde(rename = "do")]
     what: String,
     reason: String,
-    /// Made with the form: a second sending is the same call.
+    /// The request id, generated with the form so that a repeated submission is idempotent.
     request: String,
     sure: String,
     /// The ids of the faults that the operator has confirmed.
@@ -70,7 +71,8 @@ pub(super) async fn of_node(
                     return Ok(Some(page));
                 }
                 if form.confirmed.is_empty() {
-                    // A verdict can still arrive between that check and the command.
+                    // A new verdict could arrive between the fault check and the command, and must
+                    // not be cleared unconfirmed.
                     parameters.insert("keep_verdict".to_owned(), "true".to_owned());
                 }
                 NodeCommandType::Uncordon
@@ -100,7 +102,7 @@ pub(super) async fn of_node(
     };
     match done.await {
         Ok(Some(confirmation)) => (StatusCode::CONFLICT, confirmation).into_response(),
-        done => answer(&ui, done.map(drop), &words::node_url(&named.id)).await,
+        done => answer(&ui, done.map(drop), &format::node_url(&named.id)).await,
     }
 }
 
@@ -113,13 +115,13 @@ async fn unconfirmed(
     form: &ActionForm,
 ) -> Result<Option<Markup>, Status> {
     check_role(principal, ISSUE_COMMAND)?;
-    let view = ui.api.store.linearizable_view(ui.api.clock().now() + PATIENCE).await;
+    let view = ui.api.store.linearizable_view(ui.api.clock().now() + CALL_TIMEOUT).await;
     view.map_err(|error| from_read(&error))?;
-    let seen = Seen::new(&ui.api, principal.clone());
-    // The command itself refuses a node that is unknown or terminated.
-    let node = seen.fleet.node(node_id).filter(|node| !node.is_gone());
+    let ctx = PageContext::new(&ui.api, principal.clone());
+    // An unknown or terminated node needs no confirmation, because the command rejects it.
+    let node = ctx.fleet.node(node_id).filter(|node| !node.is_gone());
     let node = node.filter(|node| !Faults::of(node).are_confirmed_by(&form.confirmed));
-    Ok(node.map(|node| confirmation(&seen, node, &form.reason)))
+    Ok(node.map(|node| confirmation(&ctx, node, &form.reason)))
 }
 
 pub(super) async fn of_pool(
@@ -153,7 +155,7 @@ pub(super) async fn of_pool(
             _ => Err(unclear(&form)),
         }
     };
-    answer(&ui, done.await, &words::pool_url(&named.name)).await
+    answer(&ui, done.await, &format::pool_url(&named.name)).await
 }
 
 fn unclear(form: &ActionForm) -> Status {
@@ -170,9 +172,9 @@ async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
     if let Err(status) = done {
         return failed(&status);
     }
-    // A follower may not have applied the change yet, and the next page must show it. The change
-    // is made even if this read fails.
-    let _ = ui.api.store.linearizable_view(ui.api.clock().now() + PATIENCE).await;
+    // A follower may not have applied the change yet, and the next page must show it. The error is
+    // ignored because the change is already committed.
+    let _ = ui.api.store.linearizable_view(ui.api.clock().now() + CALL_TIMEOUT).await;
     Redirect::to(page).into_response()
 }
 
@@ -183,12 +185,13 @@ fn admit(
 ) -> Result<Principal, Status> {
     check_origin(headers, uri)?;
     if form.reason.trim().is_empty() {
-        return Err(Status::invalid_argument("say why: the journal keeps it"));
+        return Err(Status::invalid_argument("enter a reason; it is recorded in the event log"));
     }
     super::session::admit(&ui.gate, headers)
 }
 
-/// That a form was sent by a page of this host: another site could send one in the name of whoever is signed in.
+/// Checks that a form was submitted from a page of this host, to prevent cross-site request
+/// forgery. Returns the origin.
 pub(super) fn check_origin(headers: &HeaderMap, uri: &Uri) -> Result<String, Status> {
     let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
     let origin = text(header::ORIGIN).unwrap_or_default();
@@ -198,7 +201,9 @@ pub(super) fn check_origin(headers: &HeaderMap, uri: &Uri) -> Result<String, Sta
         (Some(from), Some(here)) if from.as_str().eq_ignore_ascii_case(here) => {
             Ok(origin.to_owned())
         }
-        _ => Err(Status::permission_denied("the form was not sent by a page of this replica")),
+        _ => {
+            Err(Status::permission_denied("the form was not submitted from a page of this replica"))
+        }
     }
 }
 
@@ -207,12 +212,12 @@ fn check_role(principal: &Principal, path: &str) -> Result<(), Status> {
         return Ok(());
     }
     Err(Status::permission_denied(format!(
-        "{} may not do that; an admin can give you another role",
+        "{} may not do that; ask an admin for a different role",
         principal.name()
     )))
 }
 
-/// Calls a method as `principal`, here or at the leader.
+/// Calls an API method as `principal`, forwarding to the leader if needed.
 pub(super) async fn call<Q: Message, R: Message + Default>(
     ui: &Ui,
     principal: &Principal,
@@ -229,12 +234,13 @@ pub(super) async fn call<Q: Message, R: Message + Default>(
         principal: principal.clone(),
         origin: None,
         request_id: id.into(),
-        deadline: ui.api.clock().now() + PATIENCE,
+        deadline: ui.api.clock().now() + CALL_TIMEOUT,
         consistency: Consistency::Linearizable,
         may_be_retry: !request_id.is_empty(),
         knows_one_replica: false,
     };
-    let body = frame::encode(message).map_err(|_| Status::invalid_argument("that is too long"))?;
+    let body =
+        frame::encode(message).map_err(|_| Status::invalid_argument("the request is too large"))?;
     let mut request = Request::post(path)
         .body(Body::from(body))
         .map_err(|error| Status::internal(error.to_string()))?;

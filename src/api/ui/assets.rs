@@ -1,4 +1,5 @@
-//! The style sheet and the script. Their addresses change with their text, so that browsers keep them for ever.
+//! Serves the style sheet and script. Their URLs contain a content hash, so browsers can cache them
+//! indefinitely.
 
 use std::sync::LazyLock;
 
@@ -28,7 +29,8 @@ pub(super) fn script_url() -> &'static str {
 }
 
 pub(super) async fn serve(Path(file): Path<String>) -> Response {
-    // During an upgrade another replica may have made the page: the newest text does for it as well.
+    // Any hash is accepted, because during an upgrade the page may come from a replica with
+    // different assets.
     let (kind, text) = match file.as_str() {
         file if file.starts_with("style") => ("text/css; charset=utf-8", STYLE),
         file if file.starts_with("page") => ("text/javascript; charset=utf-8", SCRIPT),

@@ -1,4 +1,4 @@
-//! What wants a person, the worst first.
+//! The list of problems that need attention, most severe first.
 
 use std::sync::Arc;
 
@@ -7,18 +7,18 @@ use navarch_fleet::{Liveness, LogTime, Node, SchedulingState};
 use navarch_proto::api::ListReplicasResponse;
 
 use super::{
-    page::Seen,
+    format::{node_url, number, pool_url, since, untrusted},
+    page::PageContext,
     replicas::redundancy_line,
     square::Square,
-    words::{foreign, node_url, number, pool_url, since},
 };
 use crate::redundancy::Redundancy;
 
-/// Entries on the page; the squares show the others.
-const MOST: usize = 30;
+/// The maximum number of nodes listed. The rest appear only as status squares.
+const MAX_LISTED: usize = 30;
 
-/// One entry.
-pub(super) struct Want {
+/// One problem in the "Needs attention" list.
+pub(super) struct Problem {
     square: Option<Square>,
     name: Markup,
     is: &'static str,
@@ -26,59 +26,59 @@ pub(super) struct Want {
     why: Markup,
 }
 
-/// What wants a person, the worst first; and how many nodes more than are listed.
-pub(super) fn wants(seen: &Seen, group: &ListReplicasResponse) -> (Vec<Want>, usize) {
-    let mut nodes: Vec<(Square, &Arc<Node>)> = seen
+/// Returns the problems that need attention, most severe first, and the number of nodes left out.
+pub(super) fn wants(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Problem>, usize) {
+    let mut nodes: Vec<(Square, &Arc<Node>)> = ctx
         .fleet
         .nodes()
         .filter(|node| !node.is_gone())
-        .map(|node| (seen.square(node), node))
+        .map(|node| (ctx.square(node), node))
         .filter(|(square, _)| square.is_trouble() && *square != Square::Draining)
         .collect();
     nodes.sort_by_key(|(square, _)| *square);
-    let of_node = |(square, node): (Square, &Arc<Node>)| Want {
+    let of_node = |(square, node): (Square, &Arc<Node>)| Problem {
         square: Some(square),
-        name: html! { a href=(node_url(node.id.as_str())) { (foreign(node.id.as_str())) } },
+        name: html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } },
         is: square.word(),
         since: match square {
             Square::Unhealthy => node.health.latched_at,
-            Square::Silent => Some(seen.heard_at(node)),
+            Square::Silent => Some(ctx.last_heartbeat(node)),
             _ => None,
         },
-        why: why(node, seen),
+        why: why(node, ctx),
     };
-    let more = nodes.len().saturating_sub(MOST);
-    let mut wants: Vec<Want> = of_group(group).into_iter().collect();
-    wants.extend(nodes.into_iter().take(MOST).map(of_node));
-    for pool in seen.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
+    let more = nodes.len().saturating_sub(MAX_LISTED);
+    let mut wants: Vec<Problem> = of_group(group).into_iter().collect();
+    wants.extend(nodes.into_iter().take(MAX_LISTED).map(of_node));
+    for pool in ctx.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
         let name = pool.name.as_str();
-        if seen.fleet.pool_counts(name).size() < seen.fleet.wanted_size(pool) {
-            wants.push(Want {
+        if ctx.fleet.pool_counts(name).size() < ctx.fleet.wanted_size(pool) {
+            wants.push(Problem {
                 square: None,
-                name: html! { a href=(pool_url(name)) { (foreign(name)) } },
-                is: "cannot grow",
+                name: html! { a href=(pool_url(name)) { (untrusted(name)) } },
+                is: "cannot scale up",
                 since: None,
-                why: foreign(&pool.held_reason),
+                why: untrusted(&pool.held_reason),
             });
         }
     }
     for alert in
-        seen.fleet.alerts().filter(|one| one.over.is_none() && !one.key.starts_with("pool-short"))
+        ctx.fleet.alerts().filter(|one| one.over.is_none() && !one.key.starts_with("pool-short"))
     {
-        wants.push(Want {
+        wants.push(Problem {
             square: None,
-            name: super::journal::about(&alert.subject),
+            name: super::events::about(&alert.subject),
             is: "",
             since: Some(alert.since),
-            why: foreign(&alert.text),
+            why: untrusted(&alert.text),
         });
     }
     (wants, more)
 }
 
-/// Returns an entry unless all voters are known to be live.
-fn of_group(group: &ListReplicasResponse) -> Option<Want> {
-    (!Redundancy::of(group).is_complete()).then(|| Want {
+/// Returns a redundancy problem unless all voters are known to be live.
+fn of_group(group: &ListReplicasResponse) -> Option<Problem> {
+    (!Redundancy::of(group).is_complete()).then(|| Problem {
         square: None,
         name: html! { a href="/ui/replicas" { "Replicas" } },
         is: "",
@@ -87,12 +87,12 @@ fn of_group(group: &ListReplicasResponse) -> Option<Want> {
     })
 }
 
-/// Why a node is as it is, and what becomes of it.
-pub(super) fn why(node: &Node, seen: &Seen) -> Markup {
-    let replaced = seen.fleet.instance_of(node);
+/// Describes the cause of a node's state, and any drain or replacement in progress.
+pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
+    let replaced = ctx.fleet.instance_of(node);
     let successor = replaced.and_then(|one| one.replaced_by.as_ref());
     // The reason of the last cordon, drain or uncordon does not explain a fault.
-    let reason = match (Square::of(node, seen), &node.liveness) {
+    let reason = match (Square::of(node, ctx), &node.liveness) {
         (Square::Unhealthy | Square::Degraded, _) => node.health.description(),
         (Square::Silent, Liveness::Lost(loss)) => loss.reason.to_string(),
         (Square::Silent, Liveness::Beating) => "no heartbeat".to_owned(),
@@ -100,19 +100,19 @@ pub(super) fn why(node: &Node, seen: &Seen) -> Markup {
     };
     let reason = if reason.is_empty() { "no reason was given" } else { &reason };
     html! {
-        (foreign(reason.trim_end_matches('.'))) "."
+        (untrusted(reason.trim_end_matches('.'))) "."
         @if let SchedulingState::Draining(drain) = node.administrative {
-            @if drain.drained { " It is drained." } @else { " It drains." }
+            @if drain.drained { " The node is drained." } @else { " The node is draining." }
         }
-        @if successor.is_some() { " Its replacement is ordered." }
+        @if successor.is_some() { " A replacement has been requested." }
     }
 }
 
-pub(super) fn list((wants, more): &(Vec<Want>, usize), now: LogTime) -> Markup {
+pub(super) fn list((wants, more): &(Vec<Problem>, usize), now: LogTime) -> Markup {
     html! {
         section class="card" id="wants" data-live {
-            header { h2 { "Wants attention" } }
-            @if wants.is_empty() { p class="more soft" { "Nothing." } }
+            header { h2 { "Needs attention" } }
+            @if wants.is_empty() { p class="more soft" { "No problems." } }
             ul class="wants" {
                 @for want in wants {
                     li {

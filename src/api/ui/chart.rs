@@ -1,4 +1,4 @@
-//! A pool's last day as a picture: its size, and its target where that was more.
+//! An SVG chart of a pool's size and target over the last 24 hours.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use maud::{Markup, html};
 
 use crate::metrics::pool_history::Sample;
 
-/// One unit of the picture is one sample.
+/// The chart width, at one SVG unit per sample.
 const WIDTH: usize = crate::metrics::pool_history::SAMPLES;
 const HEIGHT: f64 = 36.0;
 
@@ -14,15 +14,15 @@ pub(super) fn chart(samples: &[Option<Sample>], is_tall: bool) -> Markup {
     let most =
         samples.iter().flatten().map(|one| one.size.max(one.target)).max().unwrap_or(0).max(1);
     let y = |count: u32| HEIGHT - f64::from(count) / f64::from(most) * (HEIGHT - 3.0);
-    let told = samples.iter().flatten().count();
+    let reported = samples.iter().flatten().count();
     let label = match samples.iter().flatten().next_back() {
-        Some(last) => format!("Last 24 hours: {} of {} machines now", last.size, last.target),
-        None => "Last 24 hours: nothing is known yet".to_owned(),
+        Some(last) => format!("Last 24 hours: {} of {} nodes now", last.size, last.target),
+        None => "Last 24 hours: no data yet".to_owned(),
     };
     html! {
         svg class=(if is_tall { "chart tall" } else { "chart" }) viewBox={ "0 0 " (WIDTH) " 36" } preserveAspectRatio="none" role="img"
             aria-label=(label) {
-            @if told > 0 {
+            @if reported > 0 {
                 path class="lack" d=(area(samples, |one| y(one.target))) {}
                 path class="area" d=(area(samples, |one| y(one.size))) {}
                 path class="line" d=(line(samples, |one| y(one.target))) {}
@@ -31,7 +31,7 @@ pub(super) fn chart(samples: &[Option<Sample>], is_tall: bool) -> Markup {
     }
 }
 
-/// Steps from sample to sample; where none was taken there is a gap.
+/// Returns the SVG path of a step line, with gaps where samples are missing.
 fn line(samples: &[Option<Sample>], y: impl Fn(&Sample) -> f64) -> String {
     let (mut path, mut before) = (String::new(), None);
     for (x, sample) in samples.iter().enumerate() {
@@ -57,7 +57,7 @@ fn area(samples: &[Option<Sample>], y: impl Fn(&Sample) -> f64) -> String {
     path
 }
 
-/// A thin bar of so many percent.
+/// Renders a thin bar filled to `percent`.
 pub(super) fn bar(percent: u32) -> Markup {
     html! {
         svg class="bar" viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true" {
@@ -70,14 +70,13 @@ pub(super) fn bar(percent: u32) -> Markup {
 mod tests {
     use super::*;
 
-    /// Without it hours that nobody saw would look like hours without machines.
     #[test]
-    fn gaps_stay_gaps() {
+    fn missing_samples_are_drawn_as_gaps() {
         let sample = |size| Some(Sample { target: 4, size, busy: None });
         let samples = [sample(4), None, sample(2), sample(4)];
         let y = |one: &Sample| f64::from(one.size);
         assert_eq!(line(&samples, y), "M0 4.0h1M2 2.0h1V4.0h1");
         assert_eq!(area(&samples, y).matches('M').count(), 3);
-        assert!(chart(&[], false).into_string().contains("nothing is known yet"));
+        assert!(chart(&[], false).into_string().contains("no data yet"));
     }
 }

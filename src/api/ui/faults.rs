@@ -6,8 +6,8 @@ use navarch_proto::api::HealthStatus;
 
 use super::{
     form::action_form,
-    page::{Seen, bare},
-    words::{foreign, node_url},
+    format::{node_url, untrusted},
+    page::{PageContext, bare},
 };
 
 struct Fault {
@@ -17,7 +17,7 @@ struct Fault {
     reason: String,
 }
 
-/// Everything that is wrong with a node.
+/// The active faults of a node.
 pub(super) struct Faults(Vec<Fault>);
 
 impl Faults {
@@ -45,7 +45,7 @@ impl Faults {
         Self(faults)
     }
 
-    /// Whether `confirmed`, the value of the confirmation's checkbox, covers all faults.
+    /// Returns whether `confirmed`, the value of the confirmation checkbox, covers all faults.
     pub(super) fn are_confirmed_by(&self, confirmed: &str) -> bool {
         self.0.iter().all(|fault| confirmed.split('.').any(|id| id == fault.id()))
     }
@@ -56,8 +56,8 @@ impl Faults {
 }
 
 impl Fault {
-    /// Identifies one occurrence of a fault. The reason is left out, because that of a degraded
-    /// node can contain a measurement that changes with each report.
+    /// Identifies one occurrence of a fault. The reason is excluded, because a degraded node's
+    /// reason can contain a measurement that changes with each report.
     fn id(&self) -> String {
         let since_ms = self.since.map_or(0, LogTime::as_ms);
         let text = format!("{} {since_ms} {}", self.kind, self.rule);
@@ -65,14 +65,14 @@ impl Fault {
     }
 }
 
-/// Returns the page that names the faults. It has no live parts, so that it does not change while
-/// the operator reads it.
-pub(super) fn confirmation(seen: &Seen, node: &Node, reason: &str) -> Markup {
+/// Renders the confirmation page that lists the faults. It has no live updates, so it does not
+/// change while the operator reads it.
+pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Markup {
     let (id, faults) = (node.id.as_str(), Faults::of(node));
     let fields = html! {
-        h1 { (foreign(id)) " has an active fault" }
+        h1 { (untrusted(id)) " has an active fault" }
         ul class="faults" {
-            @for fault in &faults.0 { li { b class="bad" { (fault.kind) ": " } (foreign(&fault.reason)) } }
+            @for fault in &faults.0 { li { b class="bad" { (fault.kind) ": " } (untrusted(&fault.reason)) } }
         }
         p {
             "Nothing has been changed yet. Uncordoning repairs nothing, and lets jobs be scheduled on this node."
@@ -86,7 +86,7 @@ pub(super) fn confirmation(seen: &Seen, node: &Node, reason: &str) -> Markup {
         }
     };
     let main = html! {
-        section class="card enter" { (action_form(seen, ("confirm", &node_url(id)), &fields)) }
+        section class="card enter" { (action_form(ctx, ("confirm", &node_url(id)), &fields)) }
     };
     bare("Confirm the uncordon", &main)
 }

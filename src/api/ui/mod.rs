@@ -1,26 +1,27 @@
-//! The fleet in a browser, under `/ui/`: pages that are made here, whole, so that they can be read without script.
+//! The web UI, served under `/ui/`. Pages are rendered on the server and work without JavaScript.
 //!
-//! | file | for |
+//! | module | purpose |
 //! |---|---|
-//! | `fleet`, `pool`, `node`, `journal`, `replicas`, `sign_in` | one page each |
-//! | `attention` | what wants a person |
-//! | `square`, `chart` | a machine, and a pool's day, as pictures |
-//! | `page` | the frame of all pages, and the fleet as the caller may see it |
-//! | `shared` | the fleet's page, made once for all who watch it |
-//! | `words` | figures, times and foreign texts |
-//! | `session` | who looks |
-//! | `form`, `actions` | forms that change something, by the same methods as everybody calls |
+//! | `fleet`, `pool`, `node`, `events`, `replicas`, `sign_in` | one page each |
+//! | `attention` | the list of problems that need attention |
+//! | `square`, `chart` | the node status square and the 24-hour pool chart |
+//! | `page` | the common page layout and the caller's view of the fleet |
+//! | `shared` | a cache of the fleet page, shared between viewers |
+//! | `format` | formatting of numbers, times and untrusted text |
+//! | `session` | session cookies |
+//! | `form`, `actions` | forms that make changes through the regular API methods |
 //! | `faults` | the confirmation before a node with an active fault is uncordoned |
-//! | `assets` | style sheet and script |
+//! | `assets` | the style sheet and script |
 
 mod actions;
 mod assets;
 mod attention;
 mod chart;
+mod events;
 mod faults;
 mod fleet;
 mod form;
-mod journal;
+mod format;
 mod node;
 mod page;
 mod pool;
@@ -29,7 +30,6 @@ mod session;
 mod shared;
 mod sign_in;
 mod square;
-mod words;
 
 use std::sync::Arc;
 
@@ -46,17 +46,18 @@ use navarch_proto::api::{GetNodeMetricsRequest, GetNodeMetricsResponse};
 use serde::Deserialize;
 use tonic::{Code, Status};
 
-use self::{page::Seen, shared::SharedPages, words::in_query};
-use super::{auth::authorizer::TokenGate, call::Api, dispatch::dispatcher::Dispatcher};
+use self::{format::in_query, page::PageContext, shared::SharedPages};
+use super::{auth::authorizer::TokenAuthorizer, call::Api, dispatch::dispatcher::Dispatcher};
 
-/// Nothing but our own style sheet, script and forms: a text that got out of its place can do nothing.
+/// The Content Security Policy. It allows only the UI's own styles, script and forms, so injected
+/// markup cannot run.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
 
-/// What the pages are made of.
+/// State shared by the web UI's handlers.
 struct Ui {
     api: Arc<Api>,
-    gate: Arc<TokenGate>,
+    gate: Arc<TokenAuthorizer>,
     dispatcher: Dispatcher,
     shared: SharedPages,
 }
@@ -68,8 +69,8 @@ struct Named {
     name: String,
 }
 
-/// The routes of the pages.
-pub fn ui(api: Arc<Api>, gate: Arc<TokenGate>, dispatcher: Dispatcher) -> Router {
+/// Returns the routes of the web UI.
+pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> Router {
     let pages = Router::new()
         .route("/ui/", get(show_fleet))
         .route("/ui/pool", get(show_pool).post(actions::of_pool))
@@ -81,14 +82,14 @@ pub fn ui(api: Arc<Api>, gate: Arc<TokenGate>, dispatcher: Dispatcher) -> Router
         .with_state(Arc::new(Ui { api, gate, dispatcher, shared: SharedPages::default() }))
         .layer(from_fn(with_policy));
     Router::new()
-        .route("/", get(lead_browsers))
+        .route("/", get(redirect_browsers))
         .route("/ui", get(|| async { Redirect::permanent("/ui/") }))
         .route("/ui/assets/{file}", get(assets::serve))
         .merge(pages)
 }
 
-/// A browser that only knows the address gets the page; programs get what they always got.
-async fn lead_browsers(uri: Uri, headers: HeaderMap) -> Response {
+/// Redirects browsers from `/` to the web UI. Other clients get the usual not-found response.
+async fn redirect_browsers(uri: Uri, headers: HeaderMap) -> Response {
     let accepts = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/html")) {
         return Redirect::to("/ui/").into_response();
@@ -102,7 +103,8 @@ async fn with_policy(request: Request, next: Next) -> Response {
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        // Under `no-referrer` browsers say `Origin: null` with a form.
+        // With `no-referrer`, browsers would send `Origin: null` on form posts and fail the origin
+        // check.
         (header::REFERRER_POLICY, "same-origin"),
         (header::CACHE_CONTROL, "no-store"),
     ] {
@@ -112,11 +114,14 @@ async fn with_policy(request: Request, next: Next) -> Response {
 }
 
 impl Ui {
-    /// The fleet as whoever calls may see it, or the way to sign in.
-    #[allow(clippy::result_large_err, reason = "it is handed to axum as it is")]
-    fn seen(&self, headers: &HeaderMap, uri: &Uri) -> Result<Seen, Response> {
+    /// Returns the caller's view of the fleet, or a redirect to the sign-in page.
+    #[allow(
+        clippy::result_large_err,
+        reason = "the error is a response that goes directly to axum"
+    )]
+    fn page_context(&self, headers: &HeaderMap, uri: &Uri) -> Result<PageContext, Response> {
         match session::admit(&self.gate, headers) {
-            Ok(principal) => Ok(Seen::new(&self.api, principal)),
+            Ok(principal) => Ok(PageContext::new(&self.api, principal)),
             Err(status) if status.code() == Code::Unauthenticated => {
                 let to = uri.path_and_query().map_or("/ui/", |path| path.as_str());
                 Err(Redirect::to(&format!("/ui/sign-in?to={}", in_query(to))).into_response())
@@ -126,7 +131,7 @@ impl Ui {
     }
 }
 
-/// Why something was not done, or not shown.
+/// Renders the error page for a failed request.
 fn failed(status: &Status) -> Response {
     let code = match status.code() {
         Code::NotFound => StatusCode::NOT_FOUND,
@@ -137,16 +142,16 @@ fn failed(status: &Status) -> Response {
     let main = html! {
         section class="card enter" {
             form class="stack" action="/ui/" method="get" {
-                h1 { "That did not work" }
-                p { (words::foreign(status.message())) }
-                button class="main" { "To the fleet" }
+                h1 { "Request failed" }
+                p { (format::untrusted(status.message())) }
+                button class="main" { "Back to the fleet" }
             }
         }
     };
-    (code, page::bare("That did not work", &main)).into_response()
+    (code, page::bare("Request failed", &main)).into_response()
 }
 
-fn not_there(what: &str, name: &str) -> Response {
+fn not_found_page(what: &str, name: &str) -> Response {
     failed(&Status::not_found(format!("there is no {what} {name}")))
 }
 
@@ -154,24 +159,24 @@ async fn show_fleet(
     State(ui): State<Arc<Ui>>,
     uri: Uri,
     headers: HeaderMap,
-    Query(look): Query<fleet::Look>,
+    Query(params): Query<fleet::FleetParams>,
 ) -> Result<Response, Response> {
-    let seen = ui.seen(&headers, &uri)?;
-    let wanted = look.find.trim().to_owned();
+    let ctx = ui.page_context(&headers, &uri)?;
+    let wanted = params.find.trim().to_owned();
     if wanted.is_empty() {
         let path = uri.path_and_query().map_or("", |path| path.as_str());
-        let page = ui.shared.get(&ui, (path, &headers), (seen, look)).await;
+        let page = ui.shared.get(&ui, (path, &headers), (ctx, params)).await;
         return page.map(|page| page.into_response()).map_err(|status| failed(&status));
     }
     let has_gpu = |node: &&Arc<navarch_fleet::Node>| {
         node.inventory().gpus.iter().any(|gpu| gpu.uuid == wanted)
     };
-    let node = seen.fleet.node(&wanted).or_else(|| seen.fleet.nodes().find(has_gpu));
-    let part = || seen.fleet.nodes().find(|node| node.id.as_str().contains(&wanted));
-    match (seen.fleet.pool(&wanted), node.or_else(part)) {
-        (Some(pool), _) => Ok(Redirect::to(&words::pool_url(pool.name.as_str())).into_response()),
-        (None, Some(node)) => Ok(Redirect::to(&words::node_url(node.id.as_str())).into_response()),
-        (None, None) => Err(not_there("node, pool or GPU", &wanted)),
+    let node = ctx.fleet.node(&wanted).or_else(|| ctx.fleet.nodes().find(has_gpu));
+    let part = || ctx.fleet.nodes().find(|node| node.id.as_str().contains(&wanted));
+    match (ctx.fleet.pool(&wanted), node.or_else(part)) {
+        (Some(pool), _) => Ok(Redirect::to(&format::pool_url(pool.name.as_str())).into_response()),
+        (None, Some(node)) => Ok(Redirect::to(&format::node_url(node.id.as_str())).into_response()),
+        (None, None) => Err(not_found_page("node, pool or GPU", &wanted)),
     }
 }
 
@@ -181,10 +186,10 @@ async fn show_pool(
     headers: HeaderMap,
     Query(named): Query<Named>,
 ) -> Result<Markup, Response> {
-    let seen = ui.seen(&headers, &uri)?;
-    let pool = seen.fleet.pool(&named.name).cloned();
-    let pool = pool.ok_or_else(|| not_there("pool", &named.name))?;
-    Ok(pool::pool(&seen, &pool))
+    let ctx = ui.page_context(&headers, &uri)?;
+    let pool = ctx.fleet.pool(&named.name).cloned();
+    let pool = pool.ok_or_else(|| not_found_page("pool", &named.name))?;
+    Ok(pool::pool(&ctx, &pool))
 }
 
 async fn show_node(
@@ -193,24 +198,24 @@ async fn show_node(
     headers: HeaderMap,
     Query(named): Query<Named>,
 ) -> Result<Markup, Response> {
-    let seen = ui.seen(&headers, &uri)?;
-    let node = seen.fleet.node(&named.id).cloned();
-    let node = node.ok_or_else(|| not_there("node", &named.id))?;
+    let ctx = ui.page_context(&headers, &uri)?;
+    let node = ctx.fleet.node(&named.id).cloned();
+    let node = node.ok_or_else(|| not_found_page("node", &named.id))?;
     let request = GetNodeMetricsRequest { node_id: named.id };
     let path = "/navarch.OperatorService/GetNodeMetrics";
-    // The leader alone knows them: without one the page says that nobody told.
-    let figures: Result<GetNodeMetricsResponse, _> =
-        actions::call(&ui, &seen.principal, (path, ""), &request).await;
-    Ok(node::node(&seen, &node, &figures.unwrap_or_default()))
+    // Only the leader has GPU metrics. If the call fails, the page shows them as not reported.
+    let metrics: Result<GetNodeMetricsResponse, _> =
+        actions::call(&ui, &ctx.principal, (path, ""), &request).await;
+    Ok(node::node(&ctx, &node, &metrics.unwrap_or_default()))
 }
 
 async fn show_journal(
     State(ui): State<Arc<Ui>>,
     uri: Uri,
     headers: HeaderMap,
-    filter: Query<journal::Filter>,
+    filter: Query<events::Filter>,
 ) -> Result<Markup, Response> {
-    Ok(journal::journal(&ui.seen(&headers, &uri)?, filter))
+    Ok(events::journal(&ui.page_context(&headers, &uri)?, filter))
 }
 
 async fn show_replicas(
@@ -218,6 +223,6 @@ async fn show_replicas(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Markup, Response> {
-    let seen = ui.seen(&headers, &uri)?;
-    Ok(replicas::replicas(&seen, &replicas::list(&ui, &seen).await))
+    let ctx = ui.page_context(&headers, &uri)?;
+    Ok(replicas::replicas(&ctx, &replicas::list(&ui, &ctx).await))
 }

@@ -4,16 +4,16 @@ use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo}
 
 use super::{
     Ui, actions,
-    page::{Seen, page},
-    words::{counted, foreign, number, since, span},
+    format::{counted, number, since, span, untrusted},
+    page::{PageContext, page},
 };
 use crate::redundancy::{self, Outlook, Redundancy, ReplicaState, known_lag, never_answered};
 
-/// Lists the replicas as `navarch status` does: a follower asks the leader, and falls back to what
-/// it knows itself.
-pub(super) async fn list(ui: &Ui, seen: &Seen) -> ListReplicasResponse {
+/// Lists the replicas like `navarch status`: from the leader if it responds, and otherwise from
+/// local state.
+pub(super) async fn list(ui: &Ui, ctx: &PageContext) -> ListReplicasResponse {
     let path = "/navarch.ReplicaService/ListReplicas";
-    let listed = actions::call(ui, &seen.principal, (path, ""), &ListReplicasRequest {}).await;
+    let listed = actions::call(ui, &ctx.principal, (path, ""), &ListReplicasRequest {}).await;
     listed.map_or_else(|_| ui.api.replica_list(), redundancy::with_states)
 }
 
@@ -28,17 +28,17 @@ pub(super) fn leadership(group: &ListReplicasResponse) -> String {
     }
 }
 
-/// Returns the sentence that says how many replicas may fail.
+/// Renders a sentence that states how many replica failures the group can tolerate.
 pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
     let redundancy = Redundancy::of(group);
     let class = if redundancy.is_critical() { "bad" } else { "warn" };
     let class = (!redundancy.is_complete()).then_some(class);
-    html! { span class=[class] { "Redundancy: " (foreign(&redundancy.to_string())) "." } }
+    html! { span class=[class] { "Redundancy: " (untrusted(&redundancy.to_string())) "." } }
 }
 
 fn title(redundancy: Redundancy<'_>) -> &'static str {
     match redundancy.outlook() {
-        _ if redundancy.is_complete() => "The group works",
+        _ if redundancy.is_complete() => "The group is healthy",
         Outlook::Tolerates(0) => "The group has no redundancy left",
         Outlook::Tolerates(_) => "The group has reduced redundancy",
         Outlook::NoMajority => "A majority of the voters is unreachable",
@@ -47,43 +47,43 @@ fn title(redundancy: Redundancy<'_>) -> &'static str {
     }
 }
 
-pub(super) fn replicas(seen: &Seen, group: &ListReplicasResponse) -> Markup {
-    let status = seen.api.replica().status();
-    let backup = seen.fleet.last_backup().map(|backup| LogTime::from_ms(backup.taken_ms));
+pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Markup {
+    let status = ctx.api.replica().status();
+    let backup = ctx.fleet.last_backup().map(|backup| LogTime::from_ms(backup.taken_ms));
     let title = title(Redundancy::of(group));
     let reporter = group.replicas.iter().find(|replica| replica.id == group.answered_by);
     let main = html! {
         div class="head" id="head" data-live {
             div {
                 h1 { (title) }
-                p { @if group.leader_id != 0 { (foreign(&leadership(group))) ". " } (redundancy_line(group)) }
+                p { @if group.leader_id != 0 { (untrusted(&leadership(group))) ". " } (redundancy_line(group)) }
             }
             dl class="figures" {
                 div { dt { "Term" } dd { b { (number(status.term)) } } }
                 div { dt { "Log index" } dd { b { (number(status.applied)) } } }
                 div { dt { "Last backup" } dd { b { @match backup {
-                    Some(at) => { (since(at, seen.now)) " ago" },
+                    Some(at) => { (since(at, ctx.now)) " ago" },
                     None => span class="faint" { "none" },
                 } } } }
             }
         }
         section class="card" id="replicas" data-live {
-            header { h2 { "Replicas" } span { "as " (reporter.map_or(&status.name, |one| &one.name)) " sees them" } }
+            header { h2 { "Replicas" } span { "as seen by " (reporter.map_or(&status.name, |one| &one.name)) } }
             table {
                 thead { tr {
                     @for name in ["Replica", "Role", "State", "Entries behind", "Last contact", "Version", "Free disk", "Certificate expires"] {
                         th scope="col" { (name) }
                     }
                 } }
-                tbody { @for one in &group.replicas { (row(seen, one, group)) } }
+                tbody { @for one in &group.replicas { (row(ctx, one, group)) } }
             }
         }
-        (weaknesses(seen))
+        (weaknesses(ctx))
     };
-    page(seen, (title, "/ui/replicas"), &main)
+    page(ctx, (title, "/ui/replicas"), &main)
 }
 
-fn row(seen: &Seen, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {
+fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {
     let unknown = html! { span class="faint" { "unknown" } };
     let state = ReplicaState::of(one);
     let class = match state {
@@ -96,7 +96,7 @@ fn row(seen: &Seen, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {
     let ends = u64::try_from(one.certificate_ends).unwrap_or(0);
     html! {
         tr class=[(state == ReplicaState::Unreachable).then_some("hot")] {
-            td class="full" { b { (foreign(&one.name)) } " " span class="faint" { (foreign(&one.public_address)) } }
+            td class="full" { b { (untrusted(&one.name)) } " " span class="faint" { (untrusted(&one.public_address)) } }
             td data-l="Role" { @if one.id == group.leader_id { b { (one.role) } } @else { (one.role) } }
             td data-l="State" { span class=(class) { (state.as_str()) } }
             td data-l="Behind" { @match known_lag(one) { Some(lag) => (number(lag)), None => (unknown) } }
@@ -111,23 +111,24 @@ fn row(seen: &Seen, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {
                 size => { (one.disk_free_bytes >> 30) " GiB " span class="unit" { "of " (size >> 30) } },
             } }
             td data-l="Certificate expires" { @match (ends, one.disk_size_bytes) {
-                // A replica reports its disk and its certificate together.
+                // A replica reports its disk and certificate together, so a missing disk size means
+                // that both are unknown.
                 (0, 0) => (unknown),
-                (0, _) => span class="faint" { "has none" },
-                _ => { "in " (since(seen.now, LogTime::from_ms(ends.saturating_mul(1_000)))) },
+                (0, _) => span class="faint" { "no certificate" },
+                _ => { "in " (since(ctx.now, LogTime::from_ms(ends.saturating_mul(1_000)))) },
             } }
         }
     }
 }
 
-/// What strangers could make use of, and what ends soon; for whoever may see all.
-fn weaknesses(seen: &Seen) -> Markup {
-    let weak = if seen.principal.scope().is_all() { seen.api.weaknesses() } else { Vec::new() };
+/// Renders the security warnings. Only callers with fleet-wide scope see them.
+fn weaknesses(ctx: &PageContext) -> Markup {
+    let weak = if ctx.principal.scope().is_all() { ctx.api.weaknesses() } else { Vec::new() };
     html! {
         @if !weak.is_empty() {
             section class="card" {
                 header { h2 { "Security" } }
-                ul class="steps" { @for one in &weak { li { (foreign(one)) } } }
+                ul class="steps" { @for one in &weak { li { (untrusted(one)) } } }
             }
         }
     }

@@ -1,7 +1,9 @@
-//! Who looks at a page: the cookie proves that its browser had a token, and is none.
+//! Session cookies for the web UI. A cookie proves that the browser signed in with a token, but
+//! does not contain the token.
 //!
-//! It is a keyed hash of the token's public name and a time, under a key that only the replicas have and the hash of the token. So it
-//! ends with the token, with a change of its secret, and by itself; what a backup holds does not make one.
+//! The cookie is a MAC of the token's id and an expiry time. Its key is derived from the token's
+//! hash and a key that only the replicas have. A session therefore ends when it expires or when the
+//! token is revoked or rotated, and a backup is not enough to forge a cookie.
 
 use axum::http::{HeaderMap, HeaderValue, Uri, header};
 use navarch_fleet::LogTime;
@@ -10,19 +12,21 @@ use subtle::ConstantTimeEq as _;
 use tonic::Status;
 
 use crate::auth::{
-    authorizer::TokenGate,
+    authorizer::TokenAuthorizer,
     principal::{Principal, TOKEN_PREFIX},
 };
 
-/// How long somebody stays signed in.
-const LASTS_MS: u64 = 12 * 3_600_000;
-/// Browsers take the first one from encrypted pages alone, and only from the host itself.
+/// The lifetime of a session.
+const SESSION_MS: u64 = 12 * 3_600_000;
+/// The cookie name for HTTPS. Browsers accept a `__Host-` cookie only over HTTPS and only from the
+/// exact host.
 const SECURE: &str = "__Host-navarch";
 const PLAIN: &str = "navarch-session";
 const CONTEXT: &str = "navarch 2026-12-24 session of a browser";
 
-/// Whoever a request comes from.
-pub(super) fn admit(gate: &TokenGate, headers: &HeaderMap) -> Result<Principal, Status> {
+/// Authenticates a web UI request by its session cookie. No cookie is needed if authentication is
+/// disabled.
+pub(super) fn admit(gate: &TokenAuthorizer, headers: &HeaderMap) -> Result<Principal, Status> {
     let now = LogTime::from_ms(gate.api.store.log_time_ms());
     if let Some(session) = cookie(headers)
         && let Some(principal) = principal(gate, session, now)
@@ -36,18 +40,22 @@ pub(super) fn admit(gate: &TokenGate, headers: &HeaderMap) -> Result<Principal, 
     Err(Status::unauthenticated("sign in first"))
 }
 
-/// The cookie for whoever has `token`.
-pub(super) fn open(gate: &TokenGate, token: &str, is_secure: bool) -> Result<HeaderValue, Status> {
+/// Validates `token` and returns the `Set-Cookie` value for a new session.
+pub(super) fn open(
+    gate: &TokenAuthorizer,
+    token: &str,
+    is_secure: bool,
+) -> Result<HeaderValue, Status> {
     let mut headers = HeaderMap::new();
     let bearer = HeaderValue::from_str(&format!("Bearer {}", token.trim()));
     headers.insert(
         header::AUTHORIZATION,
-        bearer.map_err(|_| Status::unauthenticated("that is no token"))?,
+        bearer.map_err(|_| Status::unauthenticated("that is not a valid token"))?,
     );
     let principal = gate.principal(&headers)?;
     if principal.role().is_none() {
         return Err(Status::permission_denied(
-            "that token is for machines; sign in with one of a person",
+            "that token is for agents; sign in with a viewer, operator or admin token",
         ));
     }
     let who = match &principal {
@@ -62,17 +70,18 @@ pub(super) fn open(gate: &TokenGate, token: &str, is_secure: bool) -> Result<Hea
         _ => None,
     };
     let secret = secret.map_or_else(|| token.trim(), |(_, secret)| secret);
-    let until = gate.api.store.log_time_ms() + LASTS_MS;
-    let proof = proof(gate, (&who, until), blake3::hash(secret.as_bytes()).as_bytes());
+    let until = gate.api.store.log_time_ms() + SESSION_MS;
+    let signature = signature(gate, (&who, until), blake3::hash(secret.as_bytes()).as_bytes());
     let (name, secure) = if is_secure { (SECURE, "; Secure") } else { (PLAIN, "") };
-    let age_s = LASTS_MS / 1_000;
+    let age_s = SESSION_MS / 1_000;
     let cookie = format!(
-        "{name}={who}.{until}.{proof}; Path=/; HttpOnly; SameSite=Lax; Max-Age={age_s}{secure}"
+        "{name}={who}.{until}.{signature}; Path=/; HttpOnly; SameSite=Lax; Max-Age={age_s}{secure}"
     );
-    HeaderValue::from_str(&cookie).map_err(|_| Status::internal("the cookie is no header"))
+    HeaderValue::from_str(&cookie)
+        .map_err(|_| Status::internal("the session cookie is not a valid header value"))
 }
 
-/// What makes browsers forget it.
+/// Returns the `Set-Cookie` values that delete the session cookies.
 pub(super) fn closed() -> [HeaderValue; 2] {
     const GONE: &str = "__Host-navarch=; Path=/; HttpOnly; SameSite=Lax; Max-Age=0; Secure";
     const GONE_PLAIN: &str = "navarch-session=; Path=/; HttpOnly; SameSite=Lax; Max-Age=0";
@@ -86,25 +95,26 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
     let pairs: Vec<_> = pairs.collect();
     let named =
         |wanted: &str| pairs.iter().find(|(name, _)| *name == wanted).map(|(_, value)| *value);
-    // Another host of the same domain could set the plain one.
+    // The plain cookie is accepted only on loopback, because another host in the same domain could
+    // set it.
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    named(SECURE).or_else(|| named(PLAIN).filter(|_| is_of_this_machine(&format!("http://{host}"))))
+    named(SECURE).or_else(|| named(PLAIN).filter(|_| is_loopback_origin(&format!("http://{host}"))))
 }
 
-/// Whether a page's address is of the machine that the browser runs on.
-pub(super) fn is_of_this_machine(origin: &str) -> bool {
+/// Returns whether `origin` is `localhost` or a loopback address.
+pub(super) fn is_loopback_origin(origin: &str) -> bool {
     let host = origin.parse::<Uri>().ok().and_then(|uri| uri.host().map(ToOwned::to_owned));
     let host = host.unwrap_or_default();
     let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
     host == "localhost" || address.is_ok_and(|one| one.is_loopback())
 }
 
-fn principal(gate: &TokenGate, session: &str, now: LogTime) -> Option<Principal> {
+fn principal(gate: &TokenAuthorizer, session: &str, now: LogTime) -> Option<Principal> {
     let (who, rest) = session.split_once('.')?;
     let (until, given) = rest.split_once('.')?;
     let until = until.parse().ok().filter(|until| *until > now.as_ms())?;
     let is_of = |hash: &[u8; 32]| {
-        bool::from(proof(gate, (who, until), hash).as_bytes().ct_eq(given.as_bytes()))
+        bool::from(signature(gate, (who, until), hash).as_bytes().ct_eq(given.as_bytes()))
     };
     let is_of_secret =
         |secret: &SecretString| is_of(blake3::hash(secret.expose_secret().as_bytes()).as_bytes());
@@ -126,7 +136,7 @@ fn principal(gate: &TokenGate, session: &str, now: LogTime) -> Option<Principal>
     }
 }
 
-fn proof(gate: &TokenGate, (who, until): (&str, u64), hash: &[u8; 32]) -> String {
+fn signature(gate: &TokenAuthorizer, (who, until): (&str, u64), hash: &[u8; 32]) -> String {
     let mut material = gate.session_key().to_vec();
     material.extend_from_slice(hash);
     let key = blake3::derive_key(CONTEXT, &material);

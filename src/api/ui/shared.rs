@@ -1,4 +1,5 @@
-//! The fleet's page, made once for all who watch it: of a large fleet that takes most of a second.
+//! Caches the rendered fleet page for all its viewers, because rendering it for a large fleet takes
+//! most of a second.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -12,78 +13,83 @@ use tonic::Status;
 
 use super::{
     Ui,
-    fleet::{Look, fleet},
-    page::Seen,
+    fleet::{FleetParams, fleet},
+    page::PageContext,
     replicas,
 };
 use crate::{auth::principal::Principal, dispatch::frame::APPLIED_INDEX};
 
-/// For so long a page is shown again, and for so many times what it took to make: a twentieth of a core at most.
-const LASTS: Duration = Duration::from_secs(2);
-const TIMES: u32 = 20;
+/// The minimum cache lifetime of a page. A slow page is cached for `CACHE_FACTOR` times its render
+/// time, so rendering uses at most a twentieth of a core.
+const MIN_CACHE_TIME: Duration = Duration::from_secs(2);
+const CACHE_FACTOR: u32 = 20;
 
-/// The pages of the last seconds.
+/// Recently rendered fleet pages, keyed by path and caller.
 #[derive(Default)]
 pub(super) struct SharedPages {
-    made: Mutex<Vec<Made>>,
-    /// One is made at a time.
-    making: tokio::sync::Mutex<()>,
+    cached: Mutex<Vec<CachedPage>>,
+    /// Ensures that only one page is rendered at a time.
+    rendering: tokio::sync::Mutex<()>,
 }
 
-struct Made {
+struct CachedPage {
     until: Instant,
     index: u64,
-    /// With its query.
+    /// The request path, including the query string.
     path: String,
     principal: Principal,
     text: Bytes,
 }
 
 impl SharedPages {
-    /// The page at `path`. It holds all that its caller can know of: what his browser shows already, or, if he opens it, what a form
-    /// of his did before.
+    /// Returns the page at `path`, from the cache if it is recent enough. A live update is never
+    /// older than the page that the browser already shows, and a fresh load includes the caller's
+    /// earlier changes.
     pub(super) async fn get(
         &self,
         ui: &Ui,
         (path, headers): (&str, &HeaderMap),
-        (seen, look): (Seen, Look),
+        (ctx, params): (PageContext, FleetParams),
     ) -> Result<Html<Bytes>, Status> {
         let shown = headers.get(APPLIED_INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
-        let shown = shown.unwrap_or(seen.index);
-        if let Some(made) = self.find(&seen, path, shown) {
-            return Ok(made);
+        let shown = shown.unwrap_or(ctx.index);
+        if let Some(cached) = self.find(&ctx, path, shown) {
+            return Ok(cached);
         }
-        let _turn = self.making.lock().await;
-        if let Some(made) = self.find(&seen, path, shown) {
-            return Ok(made);
+        let _turn = self.rendering.lock().await;
+        if let Some(cached) = self.find(&ctx, path, shown) {
+            return Ok(cached);
         }
-        let group = replicas::list(ui, &seen).await;
-        let begun = ui.api.clock().now();
-        let (index, principal) = (seen.index, seen.principal.clone());
-        let make = move || Bytes::from(fleet(&seen, &look, &group).into_string());
-        let text = ui.dispatcher.aside(make).await?;
+        let group = replicas::list(ui, &ctx).await;
+        let started = ui.api.clock().now();
+        let (index, principal) = (ctx.index, ctx.principal.clone());
+        let make = move || Bytes::from(fleet(&ctx, &params, &group).into_string());
+        let text = ui.dispatcher.run_offloaded(make).await?;
         let now = ui.api.clock().now();
-        let until = now + LASTS.max(now.since(begun) * TIMES);
-        self.keep(Made { until, index, path: path.to_owned(), principal, text: text.clone() }, now);
+        let until = now + MIN_CACHE_TIME.max(now.since(started) * CACHE_FACTOR);
+        self.keep(
+            CachedPage { until, index, path: path.to_owned(), principal, text: text.clone() },
+            now,
+        );
         Ok(Html(text))
     }
 
-    fn find(&self, seen: &Seen, path: &str, shown: u64) -> Option<Html<Bytes>> {
-        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = seen.api.clock().now();
-        let fits = |made: &&Made| {
-            made.until > now
-                && made.index >= shown
-                && made.path == path
-                && made.principal == seen.principal
+    fn find(&self, ctx: &PageContext, path: &str, shown: u64) -> Option<Html<Bytes>> {
+        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = ctx.api.clock().now();
+        let fits = |cached: &&CachedPage| {
+            cached.until > now
+                && cached.index >= shown
+                && cached.path == path
+                && cached.principal == ctx.principal
         };
-        made.iter().find(fits).map(|made| Html(made.text.clone()))
+        cached.iter().find(fits).map(|cached| Html(cached.text.clone()))
     }
 
-    fn keep(&self, new: Made, now: Instant) {
-        let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_other = |old: &Made| old.path != new.path || old.principal != new.principal;
-        made.retain(|old| old.until > now && is_other(old));
-        made.push(new);
+    fn keep(&self, new: CachedPage, now: Instant) {
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_other = |old: &CachedPage| old.path != new.path || old.principal != new.principal;
+        cached.retain(|old| old.until > now && is_other(old));
+        cached.push(new);
     }
 }

@@ -10,13 +10,13 @@ use maud::{Markup, html};
 use navarch_connect::listener::ClientAddress;
 use serde::Deserialize;
 
-use super::{Ui, actions::check_origin, page::bare, session, words::foreign};
+use super::{Ui, actions::check_origin, format::untrusted, page::bare, session};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Entry {
     token: String,
-    /// The page that was asked for.
+    /// The page to redirect to after signing in.
     to: String,
 }
 
@@ -30,11 +30,11 @@ fn form(to: &str, wrong: &str) -> Markup {
             form class="stack" action="/ui/sign-in" method="post" {
                 h1 { "Sign in" }
                 input type="hidden" name="to" value=(to);
-                // Password managers ask for a name beside the secret.
+                // Password managers expect a username field next to the password.
                 input type="text" name="username" autocomplete="username" value="navarch" hidden;
                 label { "Token" input type="password" name="token" required autofocus autocomplete="current-password" spellcheck="false" aria-describedby="hint"; }
-                @if !wrong.is_empty() { p class="wrong" role="alert" { (foreign(wrong)) } }
-                p id="hint" { "An admin makes one with " code { "navarch token create" } ". You stay signed in for 12 hours." }
+                @if !wrong.is_empty() { p class="wrong" role="alert" { (untrusted(wrong)) } }
+                p id="hint" { "An admin can create a token with " code { "navarch token create" } ". You stay signed in for 12 hours." }
                 button class="main" { "Sign in" }
             }
         }
@@ -51,16 +51,17 @@ pub(super) async fn enter(
 ) -> Response {
     let opened = check_origin(&headers, &uri).and_then(|origin| {
         let is_secure = origin.starts_with("https:");
-        if !is_secure && !session::is_of_this_machine(&origin) {
+        if !is_secure && !session::is_loopback_origin(&origin) {
             return Err(tonic::Status::failed_precondition(
-                "a token that is typed here would cross the network in the clear: set server.tls, and open this page by https",
+                "a token entered here would cross the network unencrypted: set server.tls, and \
+                 open this page over https",
             ));
         }
         session::open(&ui.gate, &entry.token, is_secure)
     });
     match opened {
         Ok(cookie) => {
-            // Only to a page of ours: two slashes would lead to another host.
+            // Only UI paths are allowed, to prevent an open redirect such as `//other.example`.
             let is_ours = entry.to.starts_with("/ui/") && !entry.to.contains(['\\', '\r', '\n']);
             let to = if is_ours { entry.to.as_str() } else { "/ui/" };
             ([(header::SET_COOKIE, cookie)], Redirect::to(to)).into_response()

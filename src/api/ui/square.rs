@@ -1,4 +1,5 @@
-//! A machine as a square: its state is one letter, which the style sheet makes a colour and a shape of.
+//! Renders a node as a status square. Its state is a one-letter CSS class that sets the color and
+//! shape.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +8,14 @@ use navarch_fleet::{FleetState, Instance, InstanceState, Node, SchedulingState};
 use navarch_proto::api::HealthStatus;
 
 use super::{
-    page::Seen,
-    words::{in_query, number},
+    format::{in_query, number},
+    page::PageContext,
 };
 
-/// More machines than that on a page, and a square stands for several.
-const MOST_SQUARES: usize = 4_000;
+/// The maximum number of squares on a page. With more nodes, each square represents several.
+const MAX_SQUARES: usize = 4_000;
 
-/// What is shown of a machine; of several facts the first of this list.
+/// The displayed state of a node. If several states apply, the first in this list wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Square {
     Unhealthy,
@@ -24,16 +25,16 @@ pub(super) enum Square {
     Cordoned,
     Booting,
     Spare,
-    /// By quarters of its GPUs' use, if that is known.
+    /// In service, with GPU utilization in steps of 25% if known.
     Serving(Option<u8>),
 }
 
 impl Square {
-    pub(super) fn of(node: &Node, seen: &Seen) -> Self {
-        if node.stands_unhealthy() || node.health.latched {
+    pub(super) fn of(node: &Node, ctx: &PageContext) -> Self {
+        if node.has_unhealthy_verdict() || node.health.latched {
             return Self::Unhealthy;
         }
-        if node.is_lost() || seen.is_silent(node) {
+        if node.is_lost() || ctx.is_silent(node) {
             return Self::Silent;
         }
         if node.health_status() == HealthStatus::Degraded {
@@ -44,7 +45,7 @@ impl Square {
             SchedulingState::Cordoned if node.spare_since.is_some() => Self::Spare,
             SchedulingState::Cordoned => Self::Cordoned,
             SchedulingState::Active | SchedulingState::Terminated => {
-                Self::Serving(seen.utilization(node).map(|percent| percent / 25))
+                Self::Serving(ctx.utilization(node).map(|percent| percent / 25))
             }
         }
     }
@@ -66,7 +67,7 @@ impl Square {
         }
     }
 
-    /// As a filter, and in a sentence.
+    /// Returns the state's display name.
     pub(super) fn word(self) -> &'static str {
         match self {
             Self::Unhealthy => "unhealthy",
@@ -84,22 +85,22 @@ impl Square {
         !matches!(self, Self::Serving(_) | Self::Booting | Self::Spare)
     }
 
-    /// Alone in a text.
+    /// Renders a single square for use within text.
     pub(super) fn alone(self) -> Markup {
         html! { span class="sq one" { i class=(self.letter()) {} } }
     }
 }
 
-/// Machines that have no node yet.
+/// Returns whether an instance is starting and has no registered node yet.
 pub(super) fn is_booting(fleet: &FleetState, instance: &Instance) -> bool {
     let boots =
         matches!(instance.state, InstanceState::Provisioning | InstanceState::PendingRegistration);
     boots && fleet.node_of_instance(instance.id.as_str()).is_none()
 }
 
-/// A band of machines by id, or of their states if the fleet has too many to show each.
+/// Renders a row of squares: one per node, or one per `unit` nodes in the same state.
 pub(super) fn band(zone: &str, squares: &[(String, Square)], unit: usize) -> Markup {
-    let name = if zone.is_empty() { "machines" } else { zone };
+    let name = if zone.is_empty() { "nodes" } else { zone };
     html! {
         div class=(width(squares.len().div_ceil(unit))) role="group" aria-label=(name) {
             @if unit == 1 {
@@ -117,9 +118,9 @@ pub(super) fn band(zone: &str, squares: &[(String, Square)], unit: usize) -> Mar
 
 fn one(id: &str, square: Square) -> Markup {
     if square == Square::Booting {
-        return html! { a class="n" href={ "/ui/journal?subject=" (in_query(id)) } { bdi { (super::words::clean(id)) } } };
+        return html! { a class="n" href={ "/ui/journal?subject=" (in_query(id)) } { bdi { (super::format::clean(id)) } } };
     }
-    html! { a class=(square.letter()) href={ "node?id=" (in_query(id)) } { bdi { (super::words::clean(id)) } } }
+    html! { a class=(square.letter()) href={ "node?id=" (in_query(id)) } { bdi { (super::format::clean(id)) } } }
 }
 
 fn by_state(squares: &[(String, Square)]) -> BTreeMap<Square, usize> {
@@ -130,10 +131,10 @@ fn by_state(squares: &[(String, Square)]) -> BTreeMap<Square, usize> {
     counts
 }
 
-/// How many machines a square stands for on a page with so many.
+/// Returns how many nodes each square represents on a page with `machines` nodes.
 pub(super) fn unit(machines: usize) -> usize {
     let mut unit = 1;
-    while machines / unit > MOST_SQUARES {
+    while machines / unit > MAX_SQUARES {
         unit *= 10;
     }
     unit
@@ -150,9 +151,8 @@ fn width(columns: usize) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a page of a large fleet would take seconds, or hide a sick machine among thousands.
     #[test]
-    fn many_machines_share_a_square_and_no_state_is_hidden() {
+    fn large_fleet_shares_squares_without_hiding_rare_states() {
         assert_eq!([1, 4_000, 4_001, 130_000].map(unit), [1, 1, 10, 100]);
         let mut squares: Vec<_> =
             (0..999).map(|one| (format!("n{one}"), Square::Serving(Some(3)))).collect();

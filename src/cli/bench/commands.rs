@@ -14,29 +14,31 @@ use super::{
 };
 use crate::{duration, failure::Failure, invocation::Invocation, output::message};
 
-/// Nodes at most: each has a poll open, and replicas take about two hundred calls on each of eight connections.
-const MOST_NODES: usize = 4_000;
-/// Commands under way at a time; when all are, the next ones wait, and their latency counts the wait.
+/// Maximum number of nodes. Each node keeps a long poll open, and a replica accepts about 200
+/// concurrent calls on each of eight connections.
+const MAX_NODES: usize = 4_000;
+/// Maximum number of commands in flight. Further commands are queued, and the wait counts toward
+/// their latency.
 const COMMANDS: usize = 64;
-/// How long a poll waits for a command.
+/// Timeout of an agent's long poll for commands.
 const POLL: Duration = Duration::from_secs(30);
-/// After a failed poll.
+/// Delay after a failed poll.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Between two looks at a command.
-const LOOK_EVERY: Duration = Duration::from_millis(2);
-/// How long agents have to begin to wait.
+/// Interval between checks of a command's state.
+const CHECK_INTERVAL: Duration = Duration::from_millis(2);
+/// Time allowed for the agents to start polling.
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// `navarch bench commands`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CommandsArguments {
-    /// Nodes whose agents wait for commands, at most 4,000
+    /// Number of nodes whose agents poll for commands, at most 4,000
     #[arg(long, default_value_t = 500, value_parser = nodes)]
     nodes: usize,
-    /// Commands a second, each to the next node
+    /// Commands per second, sent to the nodes round-robin
     #[arg(long, default_value_t = 20, value_parser = super::count)]
     rate: usize,
-    /// For how long
+    /// Duration of the benchmark
     #[arg(long, default_value = "10s", value_parser = duration::parse_positive)]
     duration: Duration,
     /// HTTP/2 connections to each replica [default: 8]
@@ -72,19 +74,20 @@ impl CommandsArguments {
     }
 }
 
-/// One agent for each node, which waits for commands and acknowledges them at once.
+/// Starts one simulated agent per node. Each agent polls for commands and acknowledges them
+/// immediately.
 fn start_agents(load: &Load, nodes: u64, invocation: &Invocation) -> Vec<TaskHandle> {
     let agents = (0..nodes).map(|number| {
         let (client, clock, stop) =
             (load.client().clone(), invocation.clock.clone(), load.stop().clone());
         invocation.spawner.spawn("bench agent", async move {
-            stop.run_until_cancelled(obey(&client, &clock, &node_id(number))).await;
+            stop.run_until_cancelled(acknowledge_commands(&client, &clock, &node_id(number))).await;
         })
     });
     agents.collect()
 }
 
-async fn obey(client: &Client, clock: &Clock, node: &str) {
+async fn acknowledge_commands(client: &Client, clock: &Clock, node: &str) {
     let options = CallOptions::within(POLL);
     loop {
         let request = api::PollCommandsRequest { node_id: node.to_owned() };
@@ -100,7 +103,7 @@ async fn obey(client: &Client, clock: &Clock, node: &str) {
                 output: "done".to_owned(),
                 error: String::new(),
             };
-            // What is not acknowledged is delivered again.
+            // Errors are ignored, because an unacknowledged command is redelivered.
             let _ = client.call::<AckCommand>(acknowledgement, &options).await;
         }
     }
@@ -113,7 +116,7 @@ struct Sender {
 }
 
 impl Sender {
-    /// Issues a command and looks at it until it has ended.
+    /// Issues a command and polls until it has finished.
     async fn send(&self, node_id: String) -> Result<(), CallError> {
         let command_type = api::NodeCommandType::RunDiagnostic.into();
         let request =
@@ -126,14 +129,14 @@ impl Sender {
             if command.finished_at.is_some() {
                 return Ok(());
             }
-            self.clock.sleep(LOOK_EVERY).await;
+            self.clock.sleep(CHECK_INTERVAL).await;
         }
     }
 }
 
 fn nodes(text: &str) -> Result<usize, String> {
     match super::count(text)? {
-        count if count <= MOST_NODES => Ok(count),
-        _ => Err(format!("`{text}` is no number from 1 to {MOST_NODES}")),
+        count if count <= MAX_NODES => Ok(count),
+        _ => Err(format!("`{text}` is not a number from 1 to {MAX_NODES}")),
     }
 }

@@ -16,16 +16,16 @@ use crate::{duration, failure::Failure, invocation::Invocation, output::Format};
 /// `navarch bench credentials`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CredentialsArguments {
-    /// Nodes that have a secret each
+    /// Number of nodes, each with its own secret
     #[arg(long, default_value_t = 130_000, value_parser = super::count)]
     nodes: usize,
-    /// How long they are checked in turn
+    /// Duration of the benchmark
     #[arg(long, default_value = "5s", value_parser = duration::parse_positive)]
     duration: Duration,
 }
 
 impl CredentialsArguments {
-    /// Needs no group: the records are made in this process.
+    /// Runs the benchmark on an in-process fleet, without a group.
     pub(crate) fn run(&self, invocation: &mut Invocation) -> Result<(), Failure> {
         let refused = |why: String| Failure::refused(format!("cannot build the fleet: {why}"));
         let fleet_clock = Clock::fake(FakeClock::settling(1_750_000_000_000, 1));
@@ -36,7 +36,7 @@ impl CredentialsArguments {
         while clock.now().since(begun) < self.duration {
             for token in &tokens {
                 if !is_node_secret(black_box(token), &fleet) {
-                    return Err(Failure::refused("a node's own secret was not known"));
+                    return Err(Failure::refused("a valid node secret was rejected"));
                 }
             }
             checks += tokens.len() as u64;
@@ -47,14 +47,14 @@ impl CredentialsArguments {
                 &json!({ "operation": "credentials", "nodes": self.nodes, "ns_a_check": ns.round() }),
             ),
             Format::Table | Format::Wide | Format::Name => invocation.printer.line(&format!(
-                "{ns:.0} ns to know one of {} nodes by its secret",
+                "{ns:.0} ns per secret verification with {} nodes",
                 self.nodes
             )),
         }
     }
 }
 
-/// What the agents of so many nodes present.
+/// Registers `nodes` nodes and returns their agents' tokens.
 fn register(store: &FleetStore, nodes: usize) -> Result<Vec<String>, String> {
     let author = Author::caller("operator");
     propose(store, Kind::SetLevel(SetLevel { level: 1 }), &author)?;

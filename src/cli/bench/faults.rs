@@ -17,37 +17,40 @@ use crate::{
     agent::agent_token, duration, failure::Failure, invocation::Invocation, output::message,
 };
 
-/// Agents at most: each has threads and connections of its own.
-const MOST_AGENTS: usize = 4_000;
-/// Faults under way at a time.
+/// Maximum number of agents. Each agent has its own threads and connections.
+const MAX_AGENTS: usize = 4_000;
+/// Maximum number of faults in flight.
 const FAULTS: usize = 64;
-/// Between two looks at a node.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// How long agents have to register and to find their rhythm.
+/// Interval between checks of a node's status.
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
+/// Time allowed for the agents to register and reach a steady state.
 const SETTLE: Duration = Duration::from_secs(15);
-/// An XID after which a GPU has to be reset, as the driver writes it.
+/// A kernel log line for an XID that requires a GPU reset, in the driver's format.
 const LINE: &str =
     "4,1,1,-;NVRM: Xid (PCI:0000:00:00): 95, pid=1, name=bench, Uncontained ECC error\n";
 
 /// `navarch bench faults`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FaultsArguments {
-    /// Agents, each with a kernel log of its own, at most 4,000
+    /// Number of agents, each with its own kernel log, at most 4,000
     #[arg(long, default_value_t = 1_000, value_parser = agents)]
     agents: usize,
-    /// GPUs that fail a second, each in another node
+    /// GPU faults per second, each on a different node
     #[arg(long, default_value_t = 10, value_parser = super::count)]
     rate: usize,
-    /// For how long; there are no more faults than agents
+    /// Duration of the benchmark; at most one fault is injected per agent
     #[arg(long, default_value = "30s", value_parser = duration::parse_positive)]
     duration: Duration,
 }
 
 impl FaultsArguments {
-    /// From a line in the kernel log of a machine to its node taking no more work.
+    /// Measures the time from writing an XID to a node's kernel log until the node is
+    /// unschedulable.
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let folder = tempfile::tempdir();
-        let folder = folder.map_err(|error| Failure::refused(format!("no folder: {error}")))?;
+        let folder = folder.map_err(|error| {
+            Failure::refused(format!("cannot create a temporary directory: {error}"))
+        })?;
         self.measure(folder.path(), invocation).await
     }
 
@@ -64,7 +67,7 @@ impl FaultsArguments {
         let spacing = Spacing { interval: Duration::from_secs(1), parts: self.rate as u64 };
         let total = spacing.within(self.duration).min(self.agents as u64);
         let schedule = Schedule { total, spacing, in_flight: FAULTS };
-        message(&format!("{total} GPUs fail in {:?}", self.duration));
+        message(&format!("injecting {total} GPU faults over {:?}", self.duration));
         let (watch, options) = (load.client().clone(), Arc::new(load.options().clone()));
         let (clock, folder) = (invocation.clock.clone(), folder.to_owned());
         let took = load
@@ -72,7 +75,8 @@ impl FaultsArguments {
                 let (watch, options, clock) = (watch.clone(), Arc::clone(&options), clock.clone());
                 let log = log(&folder, number);
                 async move {
-                    // A log that cannot be written shows as a fault that nobody notices.
+                    // A failed write is ignored here and shows up as a fault that is never
+                    // detected.
                     let _ = OpenOptions::new()
                         .append(true)
                         .open(log)
@@ -83,7 +87,7 @@ impl FaultsArguments {
                         if node.is_some_and(|node| node.status() != NodeStatus::Active) {
                             return Ok::<(), CallError>(());
                         }
-                        clock.sleep(LOOK_EVERY).await;
+                        clock.sleep(CHECK_INTERVAL).await;
                     }
                 }
             })
@@ -102,7 +106,7 @@ fn log(folder: &Path, number: u64) -> PathBuf {
     folder.join(format!("kmsg-{number}"))
 }
 
-/// An agent as it runs on a machine, but for its GPUs.
+/// Starts a real agent with fake GPUs.
 fn start(
     folder: &Path,
     number: u64,
@@ -127,7 +131,7 @@ fn start(
         Agent::new(config, client, invocation.clock.clone(), Arc::clone(&invocation.spawner));
     invocation.spawner.spawn("bench agent", async move {
         if let Err(error) = agent.run(stop).await {
-            tracing::warn!(%error, "an agent of the load has ended");
+            tracing::warn!(%error, "benchmark agent exited");
         }
     });
     Ok(())
@@ -135,7 +139,7 @@ fn start(
 
 fn agents(text: &str) -> Result<usize, String> {
     match text.parse() {
-        Ok(count) if (1..=MOST_AGENTS).contains(&count) => Ok(count),
-        _ => Err(format!("`{text}` is no number from 1 to {MOST_AGENTS}")),
+        Ok(count) if (1..=MAX_AGENTS).contains(&count) => Ok(count),
+        _ => Err(format!("`{text}` is not a number from 1 to {MAX_AGENTS}")),
     }
 }

@@ -13,129 +13,132 @@ use secrecy::SecretString;
 use super::load::{Load, Schedule, Spacing};
 use crate::{duration, failure::Failure, invocation::Invocation, output::message};
 
-/// GPUs of a node.
+/// Number of GPUs per node.
 const GPUS: i32 = 8;
 
-/// Registrations in flight at a time.
+/// Maximum number of registrations in flight.
 const REGISTRATIONS: usize = 256;
 
-/// Heartbeats in flight at a time; when all are, the next ones wait, and their latency counts the wait.
-const BEATS: usize = 4_096;
+/// Maximum number of heartbeats in flight. Further heartbeats are queued, and the wait counts
+/// toward their latency.
+const HEARTBEATS: usize = 4_096;
 
 /// `navarch bench heartbeats`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct HeartbeatsArguments {
-    /// Nodes that are registered and beat
+    /// Number of nodes to register and send heartbeats for
     #[arg(long, default_value_t = 1_000, value_parser = super::count)]
     nodes: usize,
-    /// Between two beats of a node
+    /// Heartbeat interval of each node
     #[arg(long, default_value = "10s", value_parser = duration::parse_positive)]
     interval: Duration,
-    /// For how long
+    /// Duration of the benchmark
     #[arg(long, default_value = "60s", value_parser = duration::parse_positive)]
     duration: Duration,
     /// HTTP/2 connections to each replica [default: 8]
     #[arg(long, value_parser = super::count)]
     connections: Option<usize>,
-    /// Have each node speak with a secret of its own; your token must be the one that agents share
+    /// Authenticate each node with its own secret; requires the shared agent token
     #[arg(long)]
     own_secrets: bool,
-    /// Make so many calls a second with a token that nobody has, meanwhile
+    /// Also send N calls per second with an invalid token
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     wrong_tokens: u64,
 }
 
 impl HeartbeatsArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let load = Load::new(invocation, BEATS, self.connections)?;
+        let load = Load::new(invocation, HEARTBEATS, self.connections)?;
         let nodes = self.nodes as u64;
-        let speakers = Speakers::new(&load, if self.own_secrets { nodes } else { 0 })?;
-        register_with(&load, nodes, &speakers).await?;
+        let clients = NodeClients::new(&load, if self.own_secrets { nodes } else { 0 })?;
+        register_with(&load, nodes, &clients).await?;
         let spacing = Spacing { interval: self.interval, parts: nodes };
-        let schedule = Schedule { total: spacing.within(self.duration), spacing, in_flight: BEATS };
+        let schedule =
+            Schedule { total: spacing.within(self.duration), spacing, in_flight: HEARTBEATS };
         let clock = invocation.clock.clone();
         message(&format!("sending {} heartbeats in {:?}", schedule.total, self.duration));
         let options = load.options().clone();
-        let beats = load.open_loop_of(schedule, move |number| {
-            let client = speakers.of(number % nodes).clone();
+        let heartbeats = load.open_loop_of(schedule, move |number| {
+            let client = clients.of(number % nodes).clone();
             let (request, options) =
-                (beat(number % nodes, number, clock.wall_ms()), options.clone());
+                (heartbeat(number % nodes, number, clock.wall_ms()), options.clone());
             async move { client.call::<Heartbeat>(request, &options).await.map(drop) }
         });
-        let (took, ()) = tokio::join!(beats, self.call_wrongly(&load));
+        let (took, ()) = tokio::join!(heartbeats, self.send_invalid_calls(&load));
         let report = load.measure().report("heartbeats", self.nodes, took);
         load.finish(&report, invocation)
     }
 }
 
 impl HeartbeatsArguments {
-    /// Has strangers call.
-    async fn call_wrongly(&self, load: &Load) {
+    /// Sends calls with an invalid token at the `--wrong-tokens` rate.
+    async fn send_invalid_calls(&self, load: &Load) {
         let token = SecretString::from(format!("nvr_{}_{}", "0".repeat(12), "0".repeat(64)));
-        let Ok(stranger) = load.client().with_token(&token) else { return };
+        let Ok(invalid_client) = load.client().with_token(&token) else { return };
         if self.wrong_tokens == 0 {
             return;
         }
         let spacing = Spacing { interval: Duration::from_secs(1), parts: self.wrong_tokens };
-        let schedule = Schedule { total: spacing.within(self.duration), spacing, in_flight: BEATS };
+        let schedule =
+            Schedule { total: spacing.within(self.duration), spacing, in_flight: HEARTBEATS };
         let options = load.options().clone();
-        let calls = load.afresh();
+        let calls = load.with_new_measurements();
         calls
             .open_loop_of(schedule, move |number| {
-                let (stranger, options) = (stranger.clone(), options.clone());
-                let request = beat(0, number, 0);
-                async move { stranger.call::<Heartbeat>(request, &options).await.map(drop) }
+                let (invalid_client, options) = (invalid_client.clone(), options.clone());
+                let request = heartbeat(0, number, 0);
+                async move { invalid_client.call::<Heartbeat>(request, &options).await.map(drop) }
             })
             .await;
-        let (answered, refused) = calls.measure().ended();
+        let (answered, refused) = calls.measure().call_counts();
         message(&format!("{refused} calls with a wrong token were refused, {answered} were not"));
     }
 }
 
-/// Who calls for each node.
+/// The client for each node: either the shared client or one that uses the node's own secret.
 #[derive(Clone)]
-struct Speakers {
-    everybody: Client,
-    own: Arc<[Client]>,
+struct NodeClients {
+    shared: Client,
+    per_node: Arc<[Client]>,
 }
 
-impl Speakers {
+impl NodeClients {
     fn new(load: &Load, nodes: u64) -> Result<Self, Failure> {
-        let everybody = load.client().clone();
-        let own = (0..nodes).map(|number| {
+        let shared = load.client().clone();
+        let per_node = (0..nodes).map(|number| {
             let id = utf8_percent_encode(&node_id(number), NON_ALPHANUMERIC).to_string();
-            everybody.with_token(&SecretString::from(format!("nvn_{}_{id}", secret(number))))
+            shared.with_token(&SecretString::from(format!("nvn_{}_{id}", secret(number))))
         });
-        let own = own.collect::<Result<Vec<_>, _>>();
-        let own = own.map_err(|error| Failure::refused(error.to_string()))?;
-        Ok(Self { everybody, own: own.into() })
+        let per_node = per_node.collect::<Result<Vec<_>, _>>();
+        let per_node = per_node.map_err(|error| Failure::refused(error.to_string()))?;
+        Ok(Self { shared, per_node: per_node.into() })
     }
 
     fn of(&self, node: u64) -> &Client {
-        let own = usize::try_from(node).ok().and_then(|node| self.own.get(node));
-        own.unwrap_or(&self.everybody)
+        let per_node = usize::try_from(node).ok().and_then(|node| self.per_node.get(node));
+        per_node.unwrap_or(&self.shared)
     }
 }
 
-/// The same in every run, like the ids.
+/// Derives a node's secret from its number, so that the secret is the same in every run.
 fn secret(node: u64) -> String {
     blake3::hash(format!("bench secret of node {node}").as_bytes()).to_hex().to_string()
 }
 
-/// Registers all nodes; ids are the same in every run, so that a fleet does not grow with each.
+/// Registers all nodes. The IDs are the same in every run, so repeated runs do not grow the fleet.
 pub(super) async fn register(load: &Load, nodes: u64) -> Result<(), Failure> {
-    register_with(load, nodes, &Speakers::new(load, 0)?).await
+    register_with(load, nodes, &NodeClients::new(load, 0)?).await
 }
 
-async fn register_with(load: &Load, nodes: u64, speakers: &Speakers) -> Result<(), Failure> {
+async fn register_with(load: &Load, nodes: u64, clients: &NodeClients) -> Result<(), Failure> {
     message(&format!("registering {nodes} nodes with {GPUS} GPUs each"));
-    let setup = load.afresh();
-    let at_once = Schedule {
+    let setup = load.with_new_measurements();
+    let burst = Schedule {
         total: nodes,
         spacing: Spacing { interval: Duration::ZERO, parts: 1 },
         in_flight: REGISTRATIONS,
     };
-    let has_secrets = !speakers.own.is_empty();
+    let has_secrets = !clients.per_node.is_empty();
     let request = move |number| {
         let secret_hash = match has_secrets {
             true => blake3::hash(secret(number).as_bytes()).as_bytes().to_vec(),
@@ -143,16 +146,16 @@ async fn register_with(load: &Load, nodes: u64, speakers: &Speakers) -> Result<(
         };
         api::RegisterNodeRequest { secret_hash, ..registration(number) }
     };
-    setup.open_loop::<RegisterNode>(at_once, request).await;
+    setup.open_loop::<RegisterNode>(burst, request).await;
     if setup.stopped() {
         return Err(Failure::refused("stopped before all nodes were registered"));
     }
     match setup.measure().examples().into_values().next() {
         None => Ok(()),
         Some(example) => {
-            let (_, failed) = setup.measure().ended();
+            let (_, failed) = setup.measure().call_counts();
             let message = format!("{failed} of {nodes} nodes could not be registered: {example}");
-            Err(Failure::refused(message).help("`navarch status` shows how the group is"))
+            Err(Failure::refused(message).help("run `navarch status` to check the group"))
         }
     }
 }
@@ -183,8 +186,8 @@ fn registration(number: u64) -> api::RegisterNodeRequest {
     }
 }
 
-/// A beat with figures that move a little from one to the next.
-fn beat(node: u64, number: u64, wall_ms: u64) -> api::HeartbeatRequest {
+/// Builds a heartbeat whose metrics vary slightly with `number`.
+fn heartbeat(node: u64, number: u64, wall_ms: u64) -> api::HeartbeatRequest {
     let wobble = u32::try_from(number % 16).unwrap_or(0);
     let gpu_metrics = (0..GPUS).map(|gpu_index| api::GpuMetrics {
         gpu_index,
@@ -211,13 +214,12 @@ fn beat(node: u64, number: u64, wall_ms: u64) -> api::HeartbeatRequest {
 mod tests {
     use super::*;
 
-    /// Without it the load would not be the one of a fleet of 8-GPU machines.
     #[test]
-    fn nodes_and_beats_carry_eight_gpus() {
+    fn registration_and_heartbeat_describe_eight_gpus() {
         assert_eq!(registration(3).gpus.len(), 8);
-        assert_eq!(registration(3).node_id, beat(3, 1_000_003, 0).node_id);
-        let metrics = beat(3, 5, 1_234).metrics.unwrap();
+        assert_eq!(registration(3).node_id, heartbeat(3, 1_000_003, 0).node_id);
+        let metrics = heartbeat(3, 5, 1_234).metrics.unwrap();
         assert_eq!(metrics.gpu_metrics.len(), 8);
-        assert_eq!(beat(3, 5, 1_234).timestamp.unwrap().nanos, 234_000_000);
+        assert_eq!(heartbeat(3, 5, 1_234).timestamp.unwrap().nanos, 234_000_000);
     }
 }

@@ -1,16 +1,17 @@
 use std::time::Duration;
 
-/// Buckets in each doubling: a value is off by less than 1 in 64.
+/// Resolution of the histogram, which gives a relative error below 1/64.
 const STEPS: u64 = 128;
 const STEP_BITS: u32 = STEPS.trailing_zeros();
 
-/// Largest value that has a bucket of its own, microseconds: about 19 hours. Larger ones share the last.
+/// Largest latency with its own bucket, in microseconds (about 19 hours). Larger values go into the
+/// last bucket.
 const LARGEST_US: u64 = (1 << 36) - 1;
 
 /// Number of buckets: one for each value below `STEPS`, then `STEPS / 2` for each doubling.
 const BUCKETS: usize = index_of(LARGEST_US) + 1;
 
-/// How often which latency occurred, in a fixed amount of memory (about 16 KiB).
+/// A latency histogram with a fixed size of about 16 KiB.
 #[derive(Clone)]
 pub(super) struct Histogram {
     buckets: Vec<u64>,
@@ -19,12 +20,11 @@ pub(super) struct Histogram {
 }
 
 impl Histogram {
-    /// An empty one.
     pub(super) fn new() -> Self {
         Self { buckets: vec![0; BUCKETS], count: 0, max_us: 0 }
     }
 
-    /// Counts one latency.
+    /// Records one latency sample.
     pub(super) fn record(&mut self, latency: Duration) {
         let us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         self.max_us = self.max_us.max(us);
@@ -32,26 +32,26 @@ impl Histogram {
         self.buckets[index_of(us.min(LARGEST_US))] += 1;
     }
 
-    /// The latency that `percent` of all do not exceed, milliseconds; 0 when nothing was counted.
+    /// Returns the given latency percentile in milliseconds, or 0 if the histogram is empty.
     pub(super) fn percentile_ms(&self, percent: u64) -> f64 {
         let rank = (self.count * percent).div_ceil(100).max(1);
-        let mut seen = 0;
+        let mut cumulative = 0;
         for (index, count) in self.buckets.iter().enumerate() {
-            seen += count;
-            if seen >= rank {
+            cumulative += count;
+            if cumulative >= rank {
                 return millis(upper_end(index).min(self.max_us));
             }
         }
         0.0
     }
 
-    /// The largest latency, milliseconds.
+    /// Returns the maximum latency in milliseconds.
     pub(super) fn max_ms(&self) -> f64 {
         millis(self.max_us)
     }
 }
 
-/// Microseconds as milliseconds. The loss beyond 2^53 us is of no interest.
+/// Converts microseconds to milliseconds.
 #[allow(clippy::cast_precision_loss, reason = "latencies are far below 2^53 us")]
 fn millis(us: u64) -> f64 {
     us as f64 / 1_000.0
@@ -70,7 +70,7 @@ const fn index_of(us: u64) -> usize {
     (doublings as u64 * (STEPS / 2) + step) as usize
 }
 
-/// The largest value that falls into a bucket.
+/// Returns the largest value that falls into the bucket `index`.
 fn upper_end(index: usize) -> u64 {
     let index = index as u64;
     if index < STEPS {
@@ -87,9 +87,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a percentile could name a latency that never occurred.
     #[test]
-    fn percentiles_of_a_known_distribution() {
+    fn percentiles_of_uniform_distribution_are_within_error_bound() {
         let mut histogram = Histogram::new();
         assert_eq!(histogram.percentile_ms(99), 0.0);
         for ms in 1..=1_000 {
@@ -104,9 +103,8 @@ mod tests {
         assert_eq!(histogram.max_ms(), 1e9);
     }
 
-    /// Without it one slow call among few would be left out of the p99.
     #[test]
-    fn a_percentile_covers_at_least_its_share() {
+    fn p99_of_two_samples_is_the_slower_one() {
         let mut histogram = Histogram::new();
         histogram.record(Duration::from_millis(1));
         assert!((histogram.percentile_ms(50) - 1.0).abs() < 0.02);
@@ -116,9 +114,8 @@ mod tests {
     }
 
     proptest! {
-        /// Without it values would be counted in a bucket that does not hold them.
         #[test]
-        fn every_value_lies_in_its_bucket(us in 0..=LARGEST_US) {
+        fn every_value_is_within_its_bucket_bounds(us in 0..=LARGEST_US) {
             let index = index_of(us);
             prop_assert!(index < BUCKETS);
             prop_assert!(us <= upper_end(index));

@@ -18,16 +18,16 @@ use crate::{
     signals,
 };
 
-/// How often progress is told.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+/// Interval between progress updates.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Calls in flight that one connection is meant for; replicas take about 200 on one.
+/// Target number of concurrent calls per connection. A replica accepts about 200.
 const CALLS_PER_CONNECTION: usize = 64;
 
-/// Connections to each replica at most.
+/// Maximum number of connections to each replica.
 const MAX_CONNECTIONS: usize = 8;
 
-/// What all workers of a load share.
+/// The state shared by all workers of a load generator.
 #[derive(Clone)]
 pub(super) struct Load {
     client: Client,
@@ -39,7 +39,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    /// A load with `in_flight` calls at a time; SIGINT ends it early.
+    /// Creates a load generator sized for `in_flight` concurrent calls. SIGINT stops it early.
     pub(super) fn new(
         invocation: &Invocation,
         in_flight: usize,
@@ -59,43 +59,40 @@ impl Load {
         })
     }
 
-    /// The client that makes the calls.
     pub(super) fn client(&self) -> &Client {
         &self.client
     }
 
-    /// The options of each call.
     pub(super) fn options(&self) -> &CallOptions {
         &self.options
     }
 
-    /// Ends when the person stops the load.
+    /// Returns the token that is canceled when the user interrupts the benchmark.
     pub(super) fn stop(&self) -> &CancellationToken {
         &self.stop
     }
 
-    /// The options of each call.
     pub(super) fn options_mut(&mut self) -> &mut CallOptions {
         &mut self.options
     }
 
-    /// The same load with nothing measured yet.
-    pub(super) fn afresh(&self) -> Self {
+    /// Returns a copy of this load generator with empty measurements.
+    pub(super) fn with_new_measurements(&self) -> Self {
         Self { measure: Arc::new(Measure::new()), ..self.clone() }
     }
 
-    /// Whether the person stopped it.
+    /// Returns whether the user interrupted the benchmark.
     pub(super) fn stopped(&self) -> bool {
         self.stop.is_cancelled()
     }
 
-    /// What was found so far.
+    /// Returns the measurements recorded so far.
     pub(super) fn measure(&self) -> &Measure {
         &self.measure
     }
 
-    /// `clients` workers, each of which makes its next call when the last one has ended, for `duration`.
-    /// `request` makes the request from the worker's number and its count of calls.
+    /// Runs `clients` workers for `duration`. Each worker starts its next call when the previous
+    /// one finishes. `request` builds a request from the worker's index and call count.
     pub(super) async fn closed_loops<R>(
         &self,
         clients: usize,
@@ -123,8 +120,8 @@ impl Load {
         self.join(workers, started).await
     }
 
-    /// `total` calls, each due `spacing` after the one before, whether or not earlier ones were answered, at
-    /// most `in_flight` at a time. Latency counts from when a call was due.
+    /// Makes calls on a fixed schedule, regardless of whether earlier calls have finished, up to
+    /// the schedule's concurrency limit. Latency is measured from each call's scheduled time.
     pub(super) async fn open_loop<R>(
         &self,
         schedule: Schedule,
@@ -141,7 +138,7 @@ impl Load {
         .await
     }
 
-    /// The same for whatever `act` does.
+    /// Like `open_loop`, but runs an arbitrary operation `act` instead of a single RPC.
     pub(super) async fn open_loop_of<F>(
         &self,
         Schedule { total, spacing, in_flight }: Schedule,
@@ -181,12 +178,12 @@ impl Load {
 
     fn count(&self, result: Result<(), CallError>, counted_from: Instant) {
         match result {
-            Ok(()) => self.measure.answered(self.clock.now().since(counted_from)),
+            Ok(()) => self.measure.succeeded(self.clock.now().since(counted_from)),
             Err(error) => self.measure.failed(error.code_name(), || error.to_string()),
         }
     }
 
-    /// Waits for all workers, telling how it goes meanwhile; answers how long they took.
+    /// Waits for all workers while printing progress, and returns the elapsed time.
     async fn join(&self, workers: Vec<TaskHandle>, started: Instant) -> Duration {
         let progress = Progress::start();
         let all = async {
@@ -196,12 +193,12 @@ impl Load {
         };
         let mut all = std::pin::pin!(all);
         let mut before = 0;
-        while self.clock.timeout(TELL_EVERY, &mut all).await.is_err() {
-            let (ok, failed) = self.measure.ended();
+        while self.clock.timeout(PROGRESS_INTERVAL, &mut all).await.is_err() {
+            let (ok, failed) = self.measure.call_counts();
             let seconds = self.clock.now().since(started).as_secs_f64();
             let p99 = self.measure.p99_ms();
             let rate = ok - before;
-            progress.say(&format!(
+            progress.update(&format!(
                 "{seconds:.0} s: {ok} ok, {failed} failed, {rate}/s, p99 {p99:.2} ms"
             ));
             before = ok;
@@ -210,7 +207,7 @@ impl Load {
         self.clock.now().since(started)
     }
 
-    /// Prints the report. A load none of whose calls was answered is a failure.
+    /// Prints the report. Returns an error if every call failed.
     pub(super) fn finish(
         &self,
         report: &Report,
@@ -230,39 +227,40 @@ impl Load {
             Some(&("unauthenticated" | "permission_denied")) => FailureKind::NotAllowed,
             _ => FailureKind::Refused,
         };
-        let message = format!("none of the {} calls was answered", report.failed);
-        Err(Failure::new(kind, message).help("`navarch status` shows how the group is"))
+        let message = format!("all {} calls failed", report.failed);
+        Err(Failure::new(kind, message).help("run `navarch status` to check the group"))
     }
 }
 
-/// When the calls of an open loop are due.
+/// The schedule of an open-loop benchmark.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Schedule {
-    /// How many calls.
+    /// Total number of calls.
     pub(super) total: u64,
-    /// Between two of them.
+    /// Time between consecutive calls.
     pub(super) spacing: Spacing,
-    /// How many may wait for their answers.
+    /// Maximum number of concurrent calls.
     pub(super) in_flight: usize,
 }
 
-/// `interval` shared by `parts` calls: exact over hours, where nanoseconds a call would drift.
+/// A rate of `parts` calls per `interval`. Storing the ratio avoids the drift that a rounded
+/// per-call delay would accumulate over hours.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spacing {
-    /// The time in which `parts` calls are due.
+    /// The period over which `parts` calls are spread.
     pub(super) interval: Duration,
-    /// How many calls are due in it; at least 1.
+    /// Number of calls per interval, at least 1.
     pub(super) parts: u64,
 }
 
 impl Spacing {
-    /// When call `number` is due, from the start.
+    /// Returns the scheduled time of call `number`, relative to the start.
     pub(super) fn of(self, number: u64) -> Duration {
         let nanos = self.interval.as_nanos() * u128::from(number) / u128::from(self.parts.max(1));
         Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 
-    /// How many calls are due in `duration`.
+    /// Returns the number of calls scheduled within `duration`.
     pub(super) fn within(self, duration: Duration) -> u64 {
         let interval = self.interval.as_nanos().max(1);
         let calls = duration.as_nanos() * u128::from(self.parts) / interval;
@@ -274,7 +272,6 @@ impl Spacing {
 mod tests {
     use super::*;
 
-    /// Without it the rate of a long run would drift from the one asked for.
     #[test]
     fn calls_are_spread_evenly_over_the_interval() {
         let spacing = Spacing { interval: Duration::from_secs(10), parts: 130_000 };

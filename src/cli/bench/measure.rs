@@ -9,21 +9,20 @@ use super::{
     report::{Latency, Report},
 };
 
-/// What the workers of a load found, shared by all of them.
-pub(super) struct Measure(Mutex<Found>);
+/// A benchmark's measurements, shared by all of its workers.
+pub(super) struct Measure(Mutex<Totals>);
 
-struct Found {
+struct Totals {
     ok: u64,
     errors: BTreeMap<&'static str, u64>,
-    /// A message of each kind of error, for the person to read.
+    /// One example message per error code.
     examples: BTreeMap<&'static str, String>,
     latencies: Histogram,
 }
 
 impl Measure {
-    /// Nothing found yet.
     pub(super) fn new() -> Self {
-        Self(Mutex::new(Found {
+        Self(Mutex::new(Totals {
             ok: 0,
             errors: BTreeMap::new(),
             examples: BTreeMap::new(),
@@ -31,63 +30,63 @@ impl Measure {
         }))
     }
 
-    /// Counts a call that was answered.
-    pub(super) fn answered(&self, latency: Duration) {
-        let mut found = self.lock();
-        found.ok += 1;
-        found.latencies.record(latency);
+    /// Records a successful call.
+    pub(super) fn succeeded(&self, latency: Duration) {
+        let mut totals = self.lock();
+        totals.ok += 1;
+        totals.latencies.record(latency);
     }
 
-    /// Counts a call that failed.
+    /// Records a failed call.
     pub(super) fn failed(&self, code: &'static str, message: impl FnOnce() -> String) {
-        let mut found = self.lock();
-        *found.errors.entry(code).or_default() += 1;
-        found.examples.entry(code).or_insert_with(message);
+        let mut totals = self.lock();
+        *totals.errors.entry(code).or_default() += 1;
+        totals.examples.entry(code).or_insert_with(message);
     }
 
-    /// Calls that ended so far: answered, failed.
-    pub(super) fn ended(&self) -> (u64, u64) {
-        let found = self.lock();
-        (found.ok, found.errors.values().sum())
+    /// Returns the numbers of successful and failed calls so far.
+    pub(super) fn call_counts(&self) -> (u64, u64) {
+        let totals = self.lock();
+        (totals.ok, totals.errors.values().sum())
     }
 
-    /// The latency that 99 of 100 calls so far did not exceed, milliseconds.
+    /// Returns the p99 latency so far, in milliseconds.
     pub(super) fn p99_ms(&self) -> f64 {
         self.lock().latencies.percentile_ms(99)
     }
 
-    /// A message of each kind of error that occurred.
+    /// Returns one example message for each error code that occurred.
     pub(super) fn examples(&self) -> BTreeMap<&'static str, String> {
         self.lock().examples.clone()
     }
 
-    /// The result of a load of `clients` that took `duration`.
+    /// Builds the report for a benchmark that ran `clients` clients for `duration`.
     pub(super) fn report(
         &self,
         operation: &'static str,
         clients: usize,
         duration: Duration,
     ) -> Report {
-        let found = self.lock();
+        let totals = self.lock();
         let seconds = duration.as_secs_f64();
         Report {
             operation,
             clients,
             duration_s: rounded(seconds),
-            ok: found.ok,
-            failed: found.errors.values().sum(),
-            errors: found.errors.clone(),
-            rate_per_s: rounded(rate(found.ok, seconds)),
+            ok: totals.ok,
+            failed: totals.errors.values().sum(),
+            errors: totals.errors.clone(),
+            rate_per_s: rounded(rate(totals.ok, seconds)),
             latency_ms: Latency {
-                p50: found.latencies.percentile_ms(50),
-                p90: found.latencies.percentile_ms(90),
-                p99: found.latencies.percentile_ms(99),
-                max: found.latencies.max_ms(),
+                p50: totals.latencies.percentile_ms(50),
+                p90: totals.latencies.percentile_ms(90),
+                p99: totals.latencies.percentile_ms(99),
+                max: totals.latencies.max_ms(),
             },
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Found> {
+    fn lock(&self) -> MutexGuard<'_, Totals> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -105,12 +104,11 @@ fn rounded(number: f64) -> f64 {
 mod tests {
     use super::*;
 
-    /// Without it scripts that read the JSON of `bench` would break.
     #[test]
-    fn the_json_has_the_contracts_keys() {
+    fn bench_report_json_matches_cli_contract() {
         let measure = Measure::new();
-        measure.answered(Duration::from_millis(2));
-        measure.answered(Duration::from_millis(4));
+        measure.succeeded(Duration::from_millis(2));
+        measure.succeeded(Duration::from_millis(4));
         measure.failed("unavailable", || "no leader".to_owned());
         let report = measure.report("writes", 64, Duration::from_secs(10));
         let json = serde_json::to_string(&report).unwrap();
@@ -120,7 +118,7 @@ mod tests {
              \"errors\":{\"unavailable\":1},\"rate_per_s\":0.2,\
              \"latency_ms\":{\"p50\":2.015,\"p90\":4.0,\"p99\":4.0,\"max\":4.0}}"
         );
-        assert_eq!(measure.ended(), (2, 1));
+        assert_eq!(measure.call_counts(), (2, 1));
         assert_eq!(measure.examples()["unavailable"], "no leader");
     }
 }

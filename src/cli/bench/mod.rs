@@ -1,14 +1,14 @@
-//! `navarch bench`: load from outside, as the command-line contract describes it.
+//! `navarch bench`: load generators and in-process benchmarks.
 //!
-//! | module | what is there |
+//! | module | contents |
 //! |---|---|
-//! | `writes`, `heartbeats`, `reads`, `commands`, `reports` | the loads |
-//! | `faults` | GPUs that fail, as agents find it in the kernel log |
-//! | `policy` | health policies on events, in this process |
-//! | `controllers` | passes of the leader's control loops, in this process |
-//! | `credentials` | secrets of nodes, checked in this process |
-//! | `load` | closed loops and open loops of calls |
-//! | `measure`, `histogram`, `report` | what they find, in bounded memory, and how it is told |
+//! | `writes`, `heartbeats`, `reads`, `commands`, `reports` | load generators |
+//! | `faults` | GPU faults injected into the agents' kernel logs |
+//! | `policy` | in-process health policy evaluation |
+//! | `controllers` | in-process passes of the leader's controllers |
+//! | `credentials` | in-process verification of node secrets |
+//! | `load` | closed-loop and open-loop request drivers |
+//! | `measure`, `histogram`, `report` | recording results in bounded memory, and printing them |
 
 mod commands;
 mod controllers;
@@ -28,35 +28,38 @@ use clap::Subcommand;
 
 use super::{failure::Failure, invocation::Invocation};
 
-/// Clients, nodes or connections at most: one process can hold so many.
-const MOST: usize = 1_000_000;
+/// Maximum number of clients, nodes or connections that one process is expected to handle.
+const MAX_COUNT: usize = 1_000_000;
 
 /// `navarch bench ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BenchCommand {
-    /// Make durable, replicated writes of about 256 bytes (node registrations with distinct ids, which stay)
+    /// Benchmark durable, replicated writes of about 256 bytes; each write registers a new node,
+    /// which is not cleaned up
     Writes(writes::WritesArguments),
-    /// Register nodes, then beat for all of them, spread over all replicas
+    /// Register nodes and send their heartbeats, spread over all replicas
     Heartbeats(heartbeats::HeartbeatsArguments),
-    /// Read nodes, spread over all replicas
+    /// Benchmark node reads, spread over all replicas
     Reads(reads::ReadsArguments),
-    /// Order something of nodes whose agents wait, until the acknowledgement can be read; the nodes and what becomes of the
-    /// commands stay
+    /// Measure the time from issuing a node command until its acknowledgment is readable; the nodes
+    /// and command results are not cleaned up
     Commands(commands::CommandsArguments),
-    /// Report health of registered nodes, spread over all replicas
+    /// Register nodes and send their health reports, spread over all replicas
     Reports(reports::ReportsArguments),
-    /// Have GPUs fail under real agents, and time how long their nodes still take work; the nodes stay
+    /// Inject GPU faults into real agents and measure the time until each node is unschedulable;
+    /// the nodes are not cleaned up
     Faults(faults::FaultsArguments),
-    /// Time the leader's control loops on a fleet at rest, in this process and without a group
+    /// Benchmark the leader's controllers on a steady-state fleet, in process and without a group
     Controllers(controllers::ControllersArguments),
-    /// Time how a replica knows a node by its secret, in this process and without a group
+    /// Benchmark node secret verification, in process and without a group
     Credentials(credentials::CredentialsArguments),
-    /// Time a health policy on an event of every kind, and the costliest policies that are accepted on the worst event
+    /// Benchmark a health policy on each kind of event, and the most expensive allowed policies on
+    /// a worst-case event
     Policy(policy::PolicyArguments),
 }
 
 impl BenchCommand {
-    /// Whether it asks no replica anything.
+    /// Returns whether the benchmark runs without contacting a replica.
     pub(crate) fn offline(&self) -> bool {
         matches!(self, Self::Controllers(_) | Self::Credentials(_) | Self::Policy(_))
     }
@@ -76,10 +79,10 @@ impl BenchCommand {
     }
 }
 
-/// Reads a number of at least 1.
+/// Parses a count from 1 to `MAX_COUNT`.
 fn count(text: &str) -> Result<usize, String> {
     match text.parse() {
-        Ok(count) if (1..=MOST).contains(&count) => Ok(count),
-        _ => Err(format!("`{text}` is no number from 1 to {MOST}")),
+        Ok(count) if (1..=MAX_COUNT).contains(&count) => Ok(count),
+        _ => Err(format!("`{text}` is not a number from 1 to {MAX_COUNT}")),
     }
 }

@@ -7,34 +7,34 @@ use navarch_proto::api;
 use super::load::Load;
 use crate::{duration, failure::Failure, invocation::Invocation};
 
-/// How many different nodes are read.
+/// Maximum number of distinct nodes to read.
 const NODES: u32 = 1_000;
 
-/// The node that is registered when there is none to read.
-const OWN_NODE: &str = "bench-reads";
+/// ID of the node that is registered if the fleet is empty.
+const FALLBACK_NODE: &str = "bench-reads";
 
-/// What a read promises.
+/// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Consistency {
-    /// Sees everything that was acknowledged before it.
+    /// Reflects every write that was acknowledged before the read.
     Linearizable,
-    /// Sees what the replica has.
+    /// Reads the replica's local state, which may be out of date.
     Stale,
 }
 
 /// `navarch bench reads`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReadsArguments {
-    /// Closed loops that read at a time
+    /// Number of concurrent closed-loop clients
     #[arg(long, default_value_t = 64, value_parser = super::count)]
     clients: usize,
-    /// For how long
+    /// Duration of the benchmark
     #[arg(long, default_value = "10s", value_parser = duration::parse_positive)]
     duration: Duration,
-    /// What a read promises
+    /// Consistency level of the reads
     #[arg(long, value_enum, default_value = "linearizable")]
     consistency: Consistency,
-    /// HTTP/2 connections to each replica [default: one for 64 clients]
+    /// HTTP/2 connections to each replica [default: one per 64 clients]
     #[arg(long, value_parser = super::count)]
     connections: Option<usize>,
 }
@@ -46,7 +46,7 @@ impl ReadsArguments {
         load.options_mut().stale = self.consistency == Consistency::Stale;
         let took = load
             .closed_loops::<GetNode>(self.clients, self.duration, move |worker, count| {
-                // Workers start apart from each other and walk through all nodes.
+                // Each worker starts at a different offset and cycles through all nodes.
                 let position =
                     worker.wrapping_mul(31).wrapping_add(usize::try_from(count).unwrap_or(0));
                 api::GetNodeRequest { node_id: nodes[position % nodes.len()].clone() }
@@ -57,7 +57,7 @@ impl ReadsArguments {
     }
 }
 
-/// Some nodes of the fleet, never none.
+/// Returns the IDs of the nodes to read. Registers a node if the fleet has none.
 async fn nodes(load: &Load, invocation: &Invocation) -> Result<Vec<String>, Failure> {
     let request = api::ListNodesRequest { page_size: NODES, ..Default::default() };
     let answer =
@@ -66,10 +66,10 @@ async fn nodes(load: &Load, invocation: &Invocation) -> Result<Vec<String>, Fail
         return Ok(answer.nodes.into_iter().map(|node| node.node_id).collect());
     }
     let request = api::RegisterNodeRequest {
-        node_id: OWN_NODE.to_owned(),
+        node_id: FALLBACK_NODE.to_owned(),
         provider: "bench".to_owned(),
         ..Default::default()
     };
     invocation.call_on::<RegisterNode>(load.client(), "register a node to read", request).await?;
-    Ok(vec![OWN_NODE.to_owned()])
+    Ok(vec![FALLBACK_NODE.to_owned()])
 }

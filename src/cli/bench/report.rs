@@ -7,42 +7,38 @@ use crate::{
     output::{Format, Printer},
 };
 
-/// The result of a load, as the command-line contract has it.
+/// A benchmark result, in the format that the CLI contract specifies.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Report {
-    /// `writes`, `heartbeats`, `reads`, `commands` or `reports`.
+    /// Name of the benchmark, such as `writes` or `heartbeats`.
     pub(super) operation: &'static str,
-    /// Closed loops, or nodes that beat.
+    /// Number of closed-loop clients or simulated nodes.
     pub(super) clients: usize,
-    /// From the first call to the last answer.
+    /// Seconds from the first request to the last response.
     pub(super) duration_s: f64,
-    /// Calls that were answered.
+    /// Number of successful calls.
     pub(super) ok: u64,
-    /// Calls that failed, after all retries.
+    /// Number of calls that failed after all retries.
     pub(super) failed: u64,
-    /// Failed calls by code.
+    /// Number of failed calls per error code.
     pub(super) errors: BTreeMap<&'static str, u64>,
-    /// Answered calls a second.
+    /// Successful calls per second.
     pub(super) rate_per_s: f64,
-    /// Latency of the answered calls.
+    /// Latency of the successful calls.
     pub(super) latency_ms: Latency,
 }
 
-/// Milliseconds that a share of the calls did not exceed.
+/// Latency percentiles, in milliseconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Latency {
-    /// Half of them.
     pub(super) p50: f64,
-    /// 90 %.
     pub(super) p90: f64,
-    /// 99 %.
     pub(super) p99: f64,
-    /// All of them.
     pub(super) max: f64,
 }
 
 impl Report {
-    /// Writes the report on stdout; JSON on one line.
+    /// Writes the report to stdout. JSON output is a single line.
     pub(super) fn print(&self, printer: &mut Printer) -> Result<(), Failure> {
         match printer.format() {
             Format::Json => {

@@ -10,26 +10,27 @@ use super::{
 };
 use crate::{duration, failure::Failure, invocation::Invocation, output::message};
 
-/// Reports in flight at a time; when all are, the next ones wait, and their latency counts the wait.
+/// Maximum number of reports in flight. Further reports are queued, and the wait counts toward
+/// their latency.
 const REPORTS: usize = 1_024;
-/// Events of one report at most.
-const MOST_EVENTS: usize = 500;
-/// HTTP/2 connections to each replica unless it is said.
+/// Maximum number of events per report.
+const MAX_EVENTS: usize = 500;
+/// Default number of HTTP/2 connections to each replica.
 const CONNECTIONS: usize = 4;
 
 /// `navarch bench reports`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ReportsArguments {
-    /// Nodes that are registered and report
+    /// Number of nodes to register and send reports for
     #[arg(long, default_value_t = 1_000, value_parser = super::count)]
     nodes: usize,
-    /// Reports a second
+    /// Reports per second
     #[arg(long, default_value_t = 2_000, value_parser = super::count)]
     rate: usize,
-    /// Health events in each report, beside three check results
+    /// Number of health events per report, in addition to three check results
     #[arg(long, default_value_t = 4, value_parser = events)]
     events: usize,
-    /// For how long
+    /// Duration of the benchmark
     #[arg(long, default_value = "10s", value_parser = duration::parse_positive)]
     duration: Duration,
     /// HTTP/2 connections to each replica [default: 4]
@@ -65,7 +66,8 @@ impl ReportsArguments {
     }
 }
 
-/// A client for each replica alone: agents keep to theirs, whoever leads.
+/// Creates a separate client for each replica, because real agents stay connected to one replica
+/// regardless of which is the leader.
 fn each_replica(invocation: &Invocation, connections: usize) -> Result<Vec<Client>, Failure> {
     let clients = invocation.settings.endpoints.iter().map(|endpoint| {
         let mut options = invocation.client_options();
@@ -76,8 +78,8 @@ fn each_replica(invocation: &Invocation, connections: usize) -> Result<Vec<Clien
     clients.collect()
 }
 
-/// A report as agents make it. Its events are what healthy machines have, so that each is judged by all rules and no
-/// node is latched.
+/// Builds a realistic health report. Its events are benign, so every rule is evaluated and no node
+/// is marked unhealthy.
 fn report(node: u64, number: u64, events: usize) -> api::ReportHealthRequest {
     let result = |name: &str| api::HealthCheckResult {
         check_name: name.to_owned(),
@@ -114,8 +116,8 @@ fn report(node: u64, number: u64, events: usize) -> api::ReportHealthRequest {
 
 fn events(text: &str) -> Result<usize, String> {
     match text.parse() {
-        Ok(count) if count <= MOST_EVENTS => Ok(count),
-        _ => Err(format!("`{text}` is no number from 0 to {MOST_EVENTS}")),
+        Ok(count) if count <= MAX_EVENTS => Ok(count),
+        _ => Err(format!("`{text}` is not a number from 0 to {MAX_EVENTS}")),
     }
 }
 
@@ -125,9 +127,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it the load would latch its nodes, and measure what happens to sick ones.
     #[test]
-    fn no_report_makes_a_node_unhealthy() {
+    fn benchmark_report_is_evaluated_as_healthy() {
         let policy = Policy::compile("", 0).unwrap();
         let request = report(7, 1, 8);
         assert_eq!((request.results.len(), request.events.len()), (3, 8));

@@ -8,19 +8,19 @@ use prost::Message as _;
 use super::load::Load;
 use crate::{duration, failure::Failure, invocation::Invocation};
 
-/// Size of a write, bytes.
+/// Size of each write, in bytes.
 const SIZE: usize = 256;
 
 /// `navarch bench writes`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct WritesArguments {
-    /// Closed loops that write at a time
+    /// Number of concurrent closed-loop clients
     #[arg(long, default_value_t = 64, value_parser = super::count)]
     clients: usize,
-    /// For how long
+    /// Duration of the benchmark
     #[arg(long, default_value = "10s", value_parser = duration::parse_positive)]
     duration: Duration,
-    /// HTTP/2 connections to each replica [default: one for 64 clients]
+    /// HTTP/2 connections to each replica [default: one per 64 clients]
     #[arg(long, value_parser = super::count)]
     connections: Option<usize>,
 }
@@ -28,7 +28,8 @@ pub(crate) struct WritesArguments {
 impl WritesArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let load = Load::new(invocation, self.clients, self.connections)?;
-        // Ids of two runs never meet: a run that registered known nodes again would measure something else.
+        // IDs are unique per run, because re-registering existing nodes would measure a different
+        // code path.
         let run = format!("{:x}-{:x}", invocation.clock.wall_ms(), process::id());
         let took = load
             .closed_loops::<RegisterNode>(self.clients, self.duration, move |worker, count| {
@@ -40,7 +41,7 @@ impl WritesArguments {
     }
 }
 
-/// A registration of [`SIZE`] bytes.
+/// Builds a registration request that is padded to about [`SIZE`] bytes.
 fn registration(node_id: String) -> api::RegisterNodeRequest {
     let mut request = api::RegisterNodeRequest {
         node_id,
@@ -56,7 +57,7 @@ fn registration(node_id: String) -> api::RegisterNodeRequest {
         }),
         ..api::RegisterNodeRequest::default()
     };
-    // The two bytes are the lengths of the label and of the metadata, which outgrow one byte each.
+    // The padding makes the length prefixes of the label and the metadata grow by one byte each.
     let missing = SIZE.saturating_sub(request.encoded_len() + 2);
     if let Some(metadata) = &mut request.metadata {
         metadata.labels.insert("padding".to_owned(), "x".repeat(missing));
@@ -68,9 +69,8 @@ fn registration(node_id: String) -> api::RegisterNodeRequest {
 mod tests {
     use super::*;
 
-    /// Without it the comparison with another store's 256-byte writes would not be one.
     #[test]
-    fn a_write_is_about_256_bytes() {
+    fn benchmark_write_is_about_256_bytes() {
         for id in ["bench-0-0-0", "bench-19a3b4c5d6e-1a2b-255-100000"] {
             let size = registration(id.to_owned()).encoded_len();
             assert!((SIZE - 3..=SIZE + 3).contains(&size), "{id}: {size}");

@@ -14,68 +14,59 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// How long a process may take to stop before it is killed.
+/// Time that a child process is given to shut down before it is killed.
 const STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// What is shown of the log of a process that failed, bytes.
+/// Number of bytes shown from the end of a failed process's log.
 const LOG_TAIL: u64 = 2_048;
 
-/// What became of a process.
+/// A lifecycle event of a supervised process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Notice {
-    /// It was started.
-    Started {
-        /// Which.
+pub(super) enum ProcessEvent {
+    /// The process was started.
+    Started { name: String, pid: u32 },
+    /// The process could not be started.
+    StartFailed { name: String, reason: String },
+    /// The process exited unexpectedly.
+    Exited {
         name: String,
-        /// Its process id.
-        pid: u32,
-    },
-    /// It could not be started.
-    Unstartable {
-        /// Which.
-        name: String,
-        /// Why.
-        reason: String,
-    },
-    /// It ended without being asked to.
-    Ended {
-        /// Which.
-        name: String,
-        /// `was killed by signal 9`, `ended with code 1`.
+        /// The exit status as text, such as `was killed by signal 9` or `exited with code 1`.
         how: String,
-        /// When it will be started again.
+        /// Delay until the restart, or `None` if restarts are disabled.
         restart: Option<Duration>,
     },
 }
 
-/// A process that is kept running.
+/// Runs a child process and restarts it when it exits.
 #[derive(Clone)]
-pub(super) struct Keeper {
-    /// What it is called.
+pub(super) struct Supervisor {
+    /// Display name of the process.
     pub(super) name: String,
-    /// The program.
+    /// Path to the executable.
     pub(super) program: PathBuf,
-    /// Its arguments.
     pub(super) arguments: Vec<String>,
-    /// Where its output goes.
+    /// File that receives the process's stdout and stderr.
     pub(super) log: PathBuf,
-    /// Where its process id is written.
+    /// File that the process ID is written to.
     pub(super) pid_file: Option<PathBuf>,
-    /// How long after its end it is started again; zero: never.
+    /// Delay before a restart. Zero disables restarts.
     pub(super) restart_after: Duration,
-    /// Time.
     pub(super) clock: Clock,
 }
 
-impl Keeper {
-    /// Starts the process, and starts it again whenever it ends, until `stop`; then stops it.
-    pub(super) async fn keep(self, stop: CancellationToken, notices: mpsc::Sender<Notice>) {
+impl Supervisor {
+    /// Runs the process, restarting it whenever it exits. Shuts it down when `stop` is canceled.
+    pub(super) async fn supervise(
+        self,
+        stop: CancellationToken,
+        events: mpsc::Sender<ProcessEvent>,
+    ) {
         while !stop.is_cancelled() {
             let ended = match self.start() {
-                Ok(child) => self.watch(child, &stop, &notices).await,
+                Ok(child) => self.watch(child, &stop, &events).await,
                 Err(error) => {
                     let (name, reason) = (self.name.clone(), error.to_string());
-                    tell(&notices, Notice::Unstartable { name, reason }).await;
+                    send_event(&events, ProcessEvent::StartFailed { name, reason }).await;
                     return;
                 }
             };
@@ -84,7 +75,7 @@ impl Keeper {
             };
             let restart = (!self.restart_after.is_zero()).then_some(self.restart_after);
             let name = self.name.clone();
-            tell(&notices, Notice::Ended { name, how, restart }).await;
+            send_event(&events, ProcessEvent::Exited { name, how, restart }).await;
             let Some(wait) = restart else {
                 return;
             };
@@ -99,29 +90,31 @@ impl Keeper {
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
         let child = Command::new(&self.program)
             .args(&self.arguments)
-            // The child watches this pipe: it ends with us, however we end.
+            // The child exits when this pipe closes, so it cannot outlive this process.
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // Ctrl-C is for us alone; we stop the children in order.
+            // A separate process group keeps Ctrl-C from reaching the children, so that they can be
+            // stopped in order.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()?;
         Ok(child)
     }
 
-    /// Waits for the end of the process: how it ended, or `None` after it was asked to stop.
+    /// Waits for the process to exit and describes its exit status. Returns `None` if it was
+    /// stopped through `stop`.
     async fn watch(
         &self,
         mut child: Child,
         stop: &CancellationToken,
-        notices: &mpsc::Sender<Notice>,
+        events: &mpsc::Sender<ProcessEvent>,
     ) -> Option<String> {
         let pid = child.id().unwrap_or_default();
         let input = child.stdin.take();
         self.write_pid(pid);
         let name = self.name.clone();
-        tell(notices, Notice::Started { name, pid }).await;
+        send_event(events, ProcessEvent::Started { name, pid }).await;
         let ended = tokio::select! {
             status = child.wait() => Some(describe(status)),
             () = stop.cancelled() => None,
@@ -129,7 +122,7 @@ impl Keeper {
         if ended.is_none() {
             drop(input);
             if self.clock.timeout(STOP_GRACE, child.wait()).await.is_err() {
-                // It ends with the handle at the latest; there is nothing else to do about an error.
+                // An error is ignored, because dropping the handle kills the process again.
                 let _ = child.kill().await;
             }
         }
@@ -143,35 +136,35 @@ impl Keeper {
         };
         let written = path.parent().map_or(Ok(()), fs::create_dir_all);
         if let Err(error) = written.and_then(|()| fs::write(path, format!("{pid}\n"))) {
-            tracing::warn!(path = %path.display(), %error, "cannot write the process id");
+            tracing::warn!(path = %path.display(), %error, "cannot write the PID file");
         }
     }
 
     fn remove_pid(&self) {
         if let Some(path) = &self.pid_file {
-            // It may be gone with its directory.
+            // The file may already have been removed along with its directory.
             let _ = fs::remove_file(path);
         }
     }
 }
 
-/// A notice that nobody reads any more is none.
-async fn tell(notices: &mpsc::Sender<Notice>, notice: Notice) {
-    let _ = notices.send(notice).await;
+/// Sends a process event, ignoring a closed channel.
+async fn send_event(events: &mpsc::Sender<ProcessEvent>, event: ProcessEvent) {
+    let _ = events.send(event).await;
 }
 
 fn describe(status: io::Result<ExitStatus>) -> String {
     match status {
         Ok(status) => match (status.signal(), status.code()) {
             (Some(signal), _) => format!("was killed by signal {signal}"),
-            (None, Some(code)) => format!("ended with code {code}"),
+            (None, Some(code)) => format!("exited with code {code}"),
             (None, None) => "ended".to_owned(),
         },
-        Err(error) => format!("is lost: {error}"),
+        Err(error) => format!("has an unknown exit status: {error}"),
     }
 }
 
-/// The end of a log, for a person who wonders why a process failed.
+/// Returns the end of a process's log, for use in error messages.
 pub(super) fn log_tail(path: &Path) -> String {
     let read = || {
         let mut file = File::open(path)?;
@@ -188,8 +181,8 @@ pub(super) fn log_tail(path: &Path) -> String {
 mod tests {
     use super::*;
 
-    fn keeper(directory: &Path, script: &str, restart_after: Duration) -> Keeper {
-        Keeper {
+    fn supervisor(directory: &Path, script: &str, restart_after: Duration) -> Supervisor {
+        Supervisor {
             name: "r1".to_owned(),
             program: PathBuf::from("/bin/sh"),
             arguments: vec!["-c".to_owned(), script.to_owned()],
@@ -200,57 +193,55 @@ mod tests {
         }
     }
 
-    /// Without it a killed replica would stay dead, or come back without a word.
     #[tokio::test]
-    async fn a_process_that_ends_is_told_of_and_started_again() {
+    async fn killed_process_is_reported_and_restarted() {
         let directory = tempfile::tempdir().unwrap();
-        let keeper = keeper(directory.path(), "echo oops; kill -9 $$", Duration::from_millis(10));
-        let (stop, (sender, mut notices)) = (CancellationToken::new(), mpsc::channel(8));
-        let task = tokio::spawn(keeper.keep(stop.clone(), sender));
+        let supervisor =
+            supervisor(directory.path(), "echo oops; kill -9 $$", Duration::from_millis(10));
+        let (stop, (sender, mut events)) = (CancellationToken::new(), mpsc::channel(8));
+        let task = tokio::spawn(supervisor.supervise(stop.clone(), sender));
         for _ in 0..2 {
-            assert!(matches!(notices.recv().await, Some(Notice::Started { .. })));
-            let Some(Notice::Ended { how, restart, .. }) = notices.recv().await else {
-                panic!("no end was told");
+            assert!(matches!(events.recv().await, Some(ProcessEvent::Started { .. })));
+            let Some(ProcessEvent::Exited { how, restart, .. }) = events.recv().await else {
+                panic!("expected an exit event");
             };
             assert_eq!(how, "was killed by signal 9");
             assert_eq!(restart, Some(Duration::from_millis(10)));
         }
         stop.cancel();
-        drop(notices);
+        drop(events);
         task.await.unwrap();
         assert!(log_tail(&directory.path().join("r1.log")).contains("oops"));
     }
 
-    /// Without it Ctrl-C would leave processes behind.
     #[tokio::test]
-    async fn stopping_closes_the_pipe_and_waits_for_the_end() {
+    async fn stop_closes_stdin_and_waits_for_process_exit() {
         let directory = tempfile::tempdir().unwrap();
-        let keeper = keeper(directory.path(), "cat; echo stopped", Duration::ZERO);
-        let (stop, (sender, mut notices)) = (CancellationToken::new(), mpsc::channel(8));
-        let task = tokio::spawn(keeper.keep(stop.clone(), sender));
-        let Some(Notice::Started { pid, .. }) = notices.recv().await else {
-            panic!("no start was told");
+        let supervisor = supervisor(directory.path(), "cat; echo stopped", Duration::ZERO);
+        let (stop, (sender, mut events)) = (CancellationToken::new(), mpsc::channel(8));
+        let task = tokio::spawn(supervisor.supervise(stop.clone(), sender));
+        let Some(ProcessEvent::Started { pid, .. }) = events.recv().await else {
+            panic!("expected a start event");
         };
         let pid_file = directory.path().join("r1").join("pid");
         assert_eq!(fs::read_to_string(&pid_file).unwrap(), format!("{pid}\n"));
         stop.cancel();
         task.await.unwrap();
-        assert_eq!(notices.recv().await, None);
+        assert_eq!(events.recv().await, None);
         assert!(!pid_file.exists());
         assert_eq!(log_tail(&directory.path().join("r1.log")), "stopped");
     }
 
-    /// Without it `--restart-after 0` would bring a killed replica back.
     #[tokio::test]
-    async fn zero_means_never_again() {
+    async fn restart_delay_zero_disables_restarts() {
         let directory = tempfile::tempdir().unwrap();
-        let (sender, mut notices) = mpsc::channel(8);
-        let keeper = keeper(directory.path(), "exit 3", Duration::ZERO);
-        keeper.keep(CancellationToken::new(), sender).await;
-        notices.recv().await.unwrap();
-        let Some(Notice::Ended { how, restart, .. }) = notices.recv().await else {
-            panic!("no end was told");
+        let (sender, mut events) = mpsc::channel(8);
+        let supervisor = supervisor(directory.path(), "exit 3", Duration::ZERO);
+        supervisor.supervise(CancellationToken::new(), sender).await;
+        events.recv().await.unwrap();
+        let Some(ProcessEvent::Exited { how, restart, .. }) = events.recv().await else {
+            panic!("expected an exit event");
         };
-        assert_eq!((how.as_str(), restart), ("ended with code 3", None));
+        assert_eq!((how.as_str(), restart), ("exited with code 3", None));
     }
 }

@@ -7,59 +7,62 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    child::{Keeper, Notice, log_tail},
+    child::{ProcessEvent, Supervisor, log_tail},
     plan::{Plan, ReplicaPlan},
-    view::{View, notice_line},
+    view::{View, event_line},
 };
 use crate::{failure::Failure, invocation::Invocation, status};
 
-/// The fake cloud's name among the processes.
+/// Process name of the fake cloud.
 const CLOUD: &str = "fake-cloud";
 
-/// Notices that wait to be shown; a process that fails over and over must wait for its reader.
-const NOTICES: usize = 64;
+/// Capacity of the process event channel. When it is full, a crash-looping process waits for the
+/// reader.
+const EVENT_CAPACITY: usize = 64;
 
-/// Between two looks while replicas start, and while the group runs.
-const LOOK_WHILE_STARTING: Duration = Duration::from_millis(100);
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Polling interval while the replicas start. `POLL_INTERVAL` applies once the group is running.
+const STARTUP_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long one look may take.
-const LOOK_LIMIT: Duration = Duration::from_secs(1);
+/// Timeout of one poll.
+const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// All processes of a group, each kept running.
+/// The supervised processes of a local group.
 pub(super) struct Group {
     plan: Plan,
-    keepers: Vec<TaskHandle>,
+    supervisors: Vec<TaskHandle>,
     cloud: Option<TaskHandle>,
-    notices: mpsc::Receiver<Notice>,
+    events: mpsc::Receiver<ProcessEvent>,
     stop: CancellationToken,
     cloud_stop: CancellationToken,
-    /// A client of each replica alone, and one of all.
+    /// One client per replica, by replica name. `all` connects to every replica.
     each: Vec<(String, Client)>,
     all: Client,
 }
 
 impl Group {
-    /// Starts the processes. The fake cloud outlives the replicas: they may still ask it while they stop.
+    /// Starts the processes. The fake cloud is stopped last, because replicas may still call it
+    /// while they shut down.
     pub(super) fn start(
         plan: &Plan,
         restart_after: Duration,
         stop: &CancellationToken,
         invocation: &Invocation,
     ) -> Result<Self, Failure> {
-        let program = env::current_exe()
-            .map_err(|error| Failure::refused(format!("cannot find this program: {error}")))?;
-        let (sender, notices) = mpsc::channel(NOTICES);
+        let program = env::current_exe().map_err(|error| {
+            Failure::refused(format!("cannot locate the navarch binary: {error}"))
+        })?;
+        let (sender, events) = mpsc::channel(EVENT_CAPACITY);
         let cloud_stop = CancellationToken::new();
-        // Its replicas speak plain HTTP, whatever other groups do.
+        // A dev group serves plain HTTP, so any configured CA file is ignored.
         let options = ClientOptions { ca_file: None, ..invocation.client_options() };
         let client = |endpoints: &[String]| {
             Client::new(endpoints, options.clone())
                 .map_err(|error| Failure::refused(error.to_string()))
         };
-        let mut keepers = Vec::new();
+        let mut supervisors = Vec::new();
         let mut each = Vec::new();
-        let keeper = |name: &str, arguments, pid_file| Keeper {
+        let supervisor = |name: &str, arguments, pid_file| Supervisor {
             name: name.to_owned(),
             program: program.clone(),
             arguments,
@@ -69,25 +72,25 @@ impl Group {
             clock: invocation.clock.clone(),
         };
         let cloud = plan.has_cloud.then(|| {
-            let cloud = keeper(CLOUD, cloud_arguments(plan), None);
+            let cloud = supervisor(CLOUD, cloud_arguments(plan), None);
             truncate_log(&cloud.log);
-            let task = cloud.keep(cloud_stop.clone(), sender.clone());
+            let task = cloud.supervise(cloud_stop.clone(), sender.clone());
             invocation.spawner.spawn("fake cloud", task)
         });
         for replica in &plan.replicas {
             let pid_file = Some(replica.data_dir.join("pid"));
-            let keeper = keeper(&replica.name, replica_arguments(plan, replica), pid_file);
-            truncate_log(&keeper.log);
-            let task = keeper.keep(stop.clone(), sender.clone());
-            keepers.push(invocation.spawner.spawn("replica", task));
+            let supervisor = supervisor(&replica.name, replica_arguments(plan, replica), pid_file);
+            truncate_log(&supervisor.log);
+            let task = supervisor.supervise(stop.clone(), sender.clone());
+            supervisors.push(invocation.spawner.spawn("replica", task));
             each.push((replica.name.clone(), client(&[replica.address()])?));
         }
         let addresses: Vec<_> = plan.replicas.iter().map(ReplicaPlan::address).collect();
         Ok(Self {
             plan: plan.clone(),
-            keepers,
+            supervisors,
             cloud,
-            notices,
+            events,
             stop: stop.clone(),
             cloud_stop,
             each,
@@ -95,7 +98,8 @@ impl Group {
         })
     }
 
-    /// Shows the group until it is stopped, and leaves nothing running, whatever happens.
+    /// Displays the group's status until it is stopped. All processes are shut down on return, even
+    /// after an error.
     pub(super) async fn run(
         mut self,
         mut view: View,
@@ -103,12 +107,12 @@ impl Group {
         invocation: &mut Invocation,
     ) -> Result<(), Failure> {
         let (clock, printer) = (invocation.clock.clone(), &mut invocation.printer);
-        let mut tell = |line| printer.text(&view.news(line));
-        let mut result = self.until_serving(&clock, &mut tell).await;
+        let mut report = |line| printer.text(&view.add_message(line));
+        let mut result = self.until_serving(&clock, &mut report).await;
         if result.is_ok() && !self.stop.is_cancelled() {
             let took = invocation.clock.now().since(started).as_secs_f64();
             let line = format!("every replica serves after {took:.1} s; Ctrl-C stops all");
-            result = show(&view.news(line), invocation);
+            result = show(&view.add_message(line), invocation);
         }
         if result.is_ok() {
             result = self.show_until_stopped(&mut view, invocation).await;
@@ -121,27 +125,28 @@ impl Group {
         invocation.printer.line("stopped; nothing is left running")
     }
 
-    /// Waits until each replica answers a list that is up to date. A process that fails before fails all.
+    /// Waits until every replica can serve a linearizable read. Fails if a process exits before
+    /// then.
     pub(super) async fn until_serving(
         &mut self,
         clock: &Clock,
-        tell: &mut (dyn FnMut(String) -> Result<(), Failure> + Send),
+        report: &mut (dyn FnMut(String) -> Result<(), Failure> + Send),
     ) -> Result<(), Failure> {
         let mut waited_for: BTreeSet<_> = self.each.iter().map(|(name, _)| name.clone()).collect();
         while !waited_for.is_empty() {
             tokio::select! {
                 () = self.stop.cancelled() => return Ok(()),
-                Some(notice) = self.notices.recv() => {
-                    tell(notice_line(&notice))?;
-                    self.fail_early(&notice, &waited_for)?;
+                Some(event) = self.events.recv() => {
+                    report(event_line(&event))?;
+                    self.fail_early(&event, &waited_for)?;
                 }
                 serving = serving(&self.each, &waited_for) => {
                     for name in serving {
-                        tell(format!("{name} serves"))?;
+                        report(format!("{name} serves"))?;
                         waited_for.remove(&name);
                     }
                     if !waited_for.is_empty() {
-                        clock.sleep(LOOK_WHILE_STARTING).await;
+                        clock.sleep(STARTUP_POLL_INTERVAL).await;
                     }
                 }
             }
@@ -149,18 +154,24 @@ impl Group {
         Ok(())
     }
 
-    fn fail_early(&self, notice: &Notice, waited_for: &BTreeSet<String>) -> Result<(), Failure> {
-        let (name, why) = match notice {
-            Notice::Started { .. } => return Ok(()),
-            Notice::Unstartable { name, reason } => (name, format!("cannot be started: {reason}")),
-            Notice::Ended { name, how, .. } => (name, how.clone()),
+    fn fail_early(
+        &self,
+        event: &ProcessEvent,
+        waited_for: &BTreeSet<String>,
+    ) -> Result<(), Failure> {
+        let (name, why) = match event {
+            ProcessEvent::Started { .. } => return Ok(()),
+            ProcessEvent::StartFailed { name, reason } => {
+                (name, format!("cannot be started: {reason}"))
+            }
+            ProcessEvent::Exited { name, how, .. } => (name, how.clone()),
         };
         if name != CLOUD && !waited_for.contains(name) {
             return Ok(());
         }
         let log = self.plan.log(name);
-        let message = format!("{name} {why} before the group served\n{}", log_tail(&log));
-        Err(Failure::refused(message).help(format!("{} holds its whole log", log.display())))
+        let message = format!("{name} {why} before the group became ready\n{}", log_tail(&log));
+        Err(Failure::refused(message).help(format!("see {} for the full log", log.display())))
     }
 
     async fn show_until_stopped(
@@ -168,44 +179,44 @@ impl Group {
         view: &mut View,
         invocation: &mut Invocation,
     ) -> Result<(), Failure> {
-        let options = CallOptions { prefer_leader: true, ..CallOptions::within(LOOK_LIMIT) };
+        let options = CallOptions { prefer_leader: true, ..CallOptions::within(POLL_TIMEOUT) };
         let mut next = invocation.clock.now();
         loop {
-            let look = async {
+            let poll = async {
                 invocation.clock.sleep_until(next).await;
-                status::look(&self.all, &options).await
+                status::fetch_overview(&self.all, &options).await
             };
             tokio::select! {
                 () = self.stop.cancelled() => return Ok(()),
-                Some(notice) = self.notices.recv() => {
-                    show(&view.news(notice_line(&notice)), invocation)?;
+                Some(event) = self.events.recv() => {
+                    show(&view.add_message(event_line(&event)), invocation)?;
                 }
-                looked = look => {
-                    let text = match looked {
-                        Ok(overview) => view.looked(&overview, invocation.clock.wall_ms()),
+                update = poll => {
+                    let text = match update {
+                        Ok(overview) => view.update(&overview, invocation.clock.wall_ms()),
                         Err(_) => view.unanswered(),
                     };
                     show(&text, invocation)?;
-                    next = invocation.clock.now() + LOOK_EVERY;
+                    next = invocation.clock.now() + POLL_INTERVAL;
                 }
             }
         }
     }
 
-    /// What happens to a process next.
-    pub(super) async fn notice(&mut self) -> Option<Notice> {
-        self.notices.recv().await
+    /// Waits for the next process event.
+    pub(super) async fn event(&mut self) -> Option<ProcessEvent> {
+        self.events.recv().await
     }
 
-    /// Stops the replicas, then the fake cloud, and waits for all.
+    /// Stops the replicas and then the fake cloud, and waits for all of them to exit.
     pub(super) async fn stop_all(self, invocation: &Invocation) {
         self.stop.cancel();
-        let mut notices = self.notices;
+        let mut events = self.events;
         let drain = invocation
             .spawner
-            .spawn("notices", async move { while notices.recv().await.is_some() {} });
-        for keeper in self.keepers {
-            keeper.join().await;
+            .spawn("notices", async move { while events.recv().await.is_some() {} });
+        for supervisor in self.supervisors {
+            supervisor.join().await;
         }
         self.cloud_stop.cancel();
         if let Some(cloud) = self.cloud {
@@ -215,11 +226,11 @@ impl Group {
     }
 }
 
-/// Which of the replicas that are waited for answer by themselves.
+/// Returns the replicas in `waited_for` that respond to a direct read.
 async fn serving(each: &[(String, Client)], waited_for: &BTreeSet<String>) -> Vec<String> {
-    let options = CallOptions::within(LOOK_LIMIT);
-    let asked = each.iter().filter(|(name, _)| waited_for.contains(name));
-    let answers = asked.map(|(name, client)| {
+    let options = CallOptions::within(POLL_TIMEOUT);
+    let pending = each.iter().filter(|(name, _)| waited_for.contains(name));
+    let answers = pending.map(|(name, client)| {
         let options = options.clone();
         async move {
             let request = api::ListNodesRequest { page_size: 1, ..Default::default() };
@@ -256,9 +267,9 @@ fn cloud_arguments(plan: &Plan) -> Vec<String> {
     arguments
 }
 
-/// Logs are of this run; those of restarted processes go on in one file.
+/// Clears the log of an earlier run. Restarts within a run append to the same file.
 fn truncate_log(path: &Path) {
-    // Where there is no log there is nothing to truncate; where it cannot be, starting the process says so.
+    // An error is ignored here, because starting the process reports an unwritable log.
     let _ = fs::write(path, "");
 }
 

@@ -1,19 +1,22 @@
-//! `navarch dev`: a whole group on this machine.
+//! `navarch dev`: runs a complete group on the local machine.
 //!
-//! | module | what is there |
+//! | module | contents |
 //! |---|---|
-//! | `plan` | which processes, ports and files; the configuration of each replica |
-//! | `ports` | whether all ports are free |
-//! | `child` | a process that is kept running and stops with us |
+//! | `plan` | the processes, ports and files, and each replica's configuration |
+//! | `ports` | the check that all ports are free |
+//! | `child` | supervision of one child process |
 //! | `group` | all processes of the group |
-//! | `view` | what a person sees |
-//! | `throwaway` | a group for one purpose, without a fleet and a fake cloud |
+//! | `view` | the terminal output |
+//! | `temporary_group` | a temporary group without a fleet or a fake cloud |
 //!
-//! Ports: the replicas' API on PORT, PORT+1, ...; the fake cloud on PORT+50; the replicas among themselves on
-//! PORT+100, PORT+101, ... or, where Linux gives those to outgoing connections, PORT-30000, PORT-29999, ...
-//! Files in DIR: `tls/` the certificates of the replicas, `r1/` the replica's data with its process id in `pid`, `r1.yaml` its configuration, `r1.log` its
-//! log; `fake-cloud.jsonl` the fake cloud's ledger, `fake-cloud.log` its log; `dev.json` how the group is laid
-//! out, which a later run in the same directory goes on with.
+//! Ports: the replicas' APIs use PORT, PORT+1, ..., and the fake cloud uses PORT+50. Peer ports are
+//! PORT+100, PORT+101, ..., or PORT-30000, PORT-29999, ... if those would fall in Linux's ephemeral
+//! port range.
+//!
+//! Files in DIR: `tls/` has the certificates. `r1/` is a replica's data directory, with its process
+//! ID in `pid`; `r1.yaml` and `r1.log` are its configuration and log. `fake-cloud.jsonl` and
+//! `fake-cloud.log` are the fake cloud's ledger and log. `dev.json` records the group's layout for
+//! later runs in the same directory.
 
 mod child;
 mod group;
@@ -21,7 +24,7 @@ mod plan;
 #[cfg(test)]
 mod plan_test;
 mod ports;
-mod throwaway;
+mod temporary_group;
 mod view;
 
 use std::{
@@ -35,35 +38,37 @@ use navarch_config::{Yaml, dev_file};
 use navarch_host::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub(super) use self::throwaway::Throwaway;
+pub(super) use self::temporary_group::TemporaryGroup;
 use self::{group::Group, plan::Plan, view::View};
 use super::{apply, duration, failure::Failure, invocation::Invocation, signals};
 
-/// Where everything lies when nobody says otherwise.
+/// Default value of `--data-dir`.
 const DEFAULT_DIRECTORY: &str = "navarch-dev";
 
 /// `navarch dev`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct DevArguments {
-    /// A configuration file; an original-style one runs as it is [default: one pool on the fake cloud]
+    /// Configuration file; files written for the Go implementation work unchanged [default: one
+    /// pool on the fake cloud]
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Replicas of the control plane
+    /// Number of control plane replicas
     #[arg(long, default_value_t = 3)]
     replicas: u16,
-    /// Machines of the default file's pool
+    /// Number of nodes in the default configuration's pool
     #[arg(long, default_value_t = 16, conflicts_with = "config")]
     nodes: u32,
-    /// The first replica's port; the others follow, the fake cloud is 50 above; ports for peers are chosen apart
+    /// Port of the first replica; the others use the following ports, the fake cloud uses PORT+50,
+    /// and peer ports are in a separate range
     #[arg(long, default_value_t = 50_051)]
     port: u16,
-    /// Where everything lies; a later run goes on with it
+    /// Directory for all data, configuration and logs; a later run resumes from it
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DIRECTORY)]
     data_dir: PathBuf,
-    /// Stop after so long
+    /// Stop the group after this duration
     #[arg(long, value_parser = duration::parse_positive, value_name = "DURATION")]
     exit_after: Option<Duration>,
-    /// How long after its end a killed process is started again; 0: never
+    /// Delay before restarting a process that exited; 0 disables restarts
     #[arg(long, default_value = "5s", value_parser = duration::parse, value_name = "DURATION")]
     restart_after: Duration,
 }
@@ -77,10 +82,10 @@ impl DevArguments {
         let (base, folder) = self.base()?;
         plan.cloud_arguments = Plan::cloud_of(&base);
         ports::check_free(&plan.ports())?;
-        let goes_on = plan.claim_directory()?;
+        let is_resumed = plan.claim_directory()?;
         plan.make_certificates()?;
         write_configurations(&plan, &base, &folder)?;
-        let header = header(&plan, goes_on);
+        let header = header(&plan, is_resumed);
         invocation.printer.line(&header)?;
         let view = View::new(header, invocation.printer.screen());
         Group::start(&plan, self.restart_after, &stop, invocation)?
@@ -88,7 +93,7 @@ impl DevArguments {
             .await
     }
 
-    /// Stops the group when its time is over.
+    /// Schedules the shutdown that `--exit-after` requests.
     fn stop_later(&self, started: Instant, stop: &CancellationToken, invocation: &Invocation) {
         let Some(exit_after) = self.exit_after else {
             return;
@@ -101,18 +106,20 @@ impl DevArguments {
         });
     }
 
-    /// The file to start from, and the folder that its relative paths count from.
+    /// Returns the base configuration and the directory that its relative paths are resolved
+    /// against.
     fn base(&self) -> Result<(Yaml, PathBuf), Failure> {
         let Some(path) = &self.config else {
             let yaml = Yaml::read(&dev_file(self.nodes), "the default file");
-            return Ok((yaml.map_err(Failure::wrong_file)?, PathBuf::new()));
+            return Ok((yaml.map_err(Failure::invalid_file)?, PathBuf::new()));
         };
-        // Mistakes are shown in the person's own file, not in ours.
+        // The user's file is validated first, so that errors point to it instead of a generated
+        // file.
         apply::warn(&apply::load(path)?);
         let name = path.display().to_string();
         let text = fs::read_to_string(path)
             .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-        let yaml = Yaml::read(&text, &name).map_err(Failure::wrong_file)?;
+        let yaml = Yaml::read(&text, &name).map_err(Failure::invalid_file)?;
         let path = absolute(path)
             .map_err(|error| Failure::usage(format!("cannot locate {name}: {error}")))?;
         Ok((yaml, path.parent().map(Path::to_owned).unwrap_or_default()))
@@ -131,7 +138,7 @@ fn write_configurations(plan: &Plan, base: &Yaml, folder: &Path) -> Result<(), F
     Ok(())
 }
 
-fn header(plan: &Plan, goes_on: bool) -> String {
+fn header(plan: &Plan, is_resumed: bool) -> String {
     let mut lines: Vec<_> = plan
         .replicas
         .iter()
@@ -139,9 +146,10 @@ fn header(plan: &Plan, goes_on: bool) -> String {
         .collect();
     lines.push(format!("fake cloud  {}", plan.cloud_address()));
     lines.push(format!("data        {}", plan.directory.display()));
-    if goes_on {
+    if is_resumed {
         lines.push(
-            "            an earlier run's fleet goes on; `navarch apply -f FILE` changes it"
+            "            resuming the fleet of an earlier run; change it with `navarch apply -f \
+             FILE`"
                 .to_owned(),
         );
     }

@@ -10,83 +10,84 @@ use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
 
-/// Replicas that one group on one machine may have; an even number survives no more failures than one less.
+/// Allowed numbers of replicas. An even number tolerates no more failures than the odd number below
+/// it.
 const REPLICAS: RangeInclusive<u16> = 1..=9;
 
-/// From the first API port to the fake cloud's.
+/// Offset of the fake cloud's port from the first API port.
 const CLOUD_OFFSET: u16 = 50;
 
-/// From a replica's API port to its peer port.
+/// Offset of a replica's peer port from its API port.
 const PEER_OFFSET: u16 = 100;
 
-/// Where Linux begins to draw the local ports of outgoing connections from (`ip_local_port_range`). A peer port
-/// there could be taken while its replica is down, which could then not come back.
-const FIRST_DRAWN_PORT: u16 = 32_768;
+/// Start of Linux's ephemeral port range (`ip_local_port_range`). An outgoing connection could take
+/// a peer port in that range while its replica is down, which would prevent the restart.
+const FIRST_EPHEMERAL_PORT: u16 = 32_768;
 
-/// From an API port among those to its peer port.
+/// Offset subtracted from the API port if the peer port would otherwise be in the ephemeral range.
 const PEER_OFFSET_DOWN: u16 = 30_000;
 
-/// The highest first port with which all others are ports too.
+/// Highest `--port` value for which all derived ports are valid.
 const LAST_PORT: u16 = u16::MAX - CLOUD_OFFSET - *REPLICAS.end();
 
-/// Only this machine is served.
+/// A dev group listens on loopback only.
 const HOST: &str = "127.0.0.1";
 
-/// What remembers how a directory's group was laid out.
+/// File that records the layout of the group in a data directory.
 const LAYOUT_FILE: &str = "dev.json";
 
-/// A group on this machine: which processes, on which ports, with which files.
+/// The processes, ports and files of a local group.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Plan {
-    /// Where everything lies.
+    /// Root directory for all of the group's files.
     pub(super) directory: PathBuf,
-    /// The replicas.
     pub(super) replicas: Vec<ReplicaPlan>,
-    /// Whether it has a fake cloud of its own.
+    /// Whether the group runs a fake cloud.
     pub(super) has_cloud: bool,
-    /// The fake cloud's port.
     pub(super) cloud_port: u16,
-    /// The fake cloud's arguments beside those that every group has.
+    /// Extra command-line arguments for the fake cloud.
     pub(super) cloud_arguments: Vec<String>,
-    /// By which the replicas know each other; none: whoever reaches a peer port is one.
+    /// TLS files for the peer port. Without them, peers are not authenticated.
     pub(super) certificates: Option<TlsFiles>,
 }
 
-/// One replica of the group.
+/// The name, ports and data directory of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ReplicaPlan {
-    /// `r1`, `r2`, ...
+    /// Replica name, such as `r1`.
     pub(super) name: String,
-    /// Where clients reach it.
+    /// API port for clients.
     pub(super) port: u16,
-    /// Where the other replicas reach it.
+    /// Port for traffic between replicas.
     pub(super) peer_port: u16,
-    /// Where it keeps its data.
     pub(super) data_dir: PathBuf,
 }
 
-/// How a directory's group is laid out; it cannot change, for the log holds the addresses.
+/// The replica count and ports of a data directory's group. They cannot change, because the Raft
+/// log contains the addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Layout {
     replicas: u16,
     port: u16,
-    /// The first peer port; 0: laid out before it was written down.
+    /// The first peer port, or 0 if the file was written by a version that did not record it.
     #[serde(default)]
     peer_port: u16,
 }
 
 impl Plan {
-    /// A group of `count` replicas from `port` on, with everything in `directory`.
+    /// Plans a group of `count` replicas whose API ports start at `port` and whose files are in
+    /// `directory`.
     pub(super) fn new(directory: &Path, count: u16, port: u16) -> Result<Self, Failure> {
         if !REPLICAS.contains(&count) {
             let (least, most) = (REPLICAS.start(), REPLICAS.end());
             return Err(Failure::usage(format!(
-                "--replicas {count}: it must be {least} to {most}"
+                "--replicas {count}: must be from {least} to {most}"
             )));
         }
         if !(1..=LAST_PORT).contains(&port) {
             return Err(Failure::usage(format!(
-                "--port {port}: it must be 1 to {LAST_PORT}, for the ports up to {CLOUD_OFFSET} above are used too"
+                "--port {port}: must be from 1 to {LAST_PORT}, because ports up to \
+                 {CLOUD_OFFSET} higher are also used"
             )));
         }
         let directory = absolute(directory).map_err(|error| {
@@ -112,13 +113,13 @@ impl Plan {
         })
     }
 
-    /// Every port and who will listen on it.
+    /// Returns every port that the group needs, with a description of its purpose.
     pub(super) fn ports(&self) -> Vec<(u16, String)> {
         let mut ports: Vec<_> = self
             .replicas
             .iter()
             .flat_map(|replica| {
-                let peers = format!("the peers of replica {}", replica.name);
+                let peers = format!("the peer listener of replica {}", replica.name);
                 [(replica.port, format!("replica {}", replica.name)), (replica.peer_port, peers)]
             })
             .collect();
@@ -128,51 +129,53 @@ impl Plan {
         ports
     }
 
-    /// Where clients reach the group, comma-separated.
+    /// Returns the replicas' API addresses, comma-separated.
     pub(super) fn servers(&self) -> String {
         let servers: Vec<_> = self.replicas.iter().map(ReplicaPlan::address).collect();
         servers.join(",")
     }
 
-    /// Where the fake cloud listens.
+    /// Returns the fake cloud's listen address.
     pub(super) fn cloud_address(&self) -> String {
         format!("{HOST}:{}", self.cloud_port)
     }
 
-    /// The fake cloud's ledger.
+    /// Returns the path of the fake cloud's ledger.
     pub(super) fn ledger(&self) -> PathBuf {
         self.directory.join("fake-cloud.jsonl")
     }
 
-    /// A process's log.
+    /// Returns the path of the named process's log.
     pub(super) fn log(&self, name: &str) -> PathBuf {
         self.directory.join(format!("{name}.log"))
     }
 
-    /// A replica's configuration file.
+    /// Returns the path of a replica's configuration file.
     pub(super) fn config_file(&self, replica: &ReplicaPlan) -> PathBuf {
         self.directory.join(format!("{}.yaml", replica.name))
     }
 
-    /// The configuration of a replica: `base` with the addresses of this plan, and with the fake cloud in the
-    /// place of every provider of type `fake`. Relative paths in `base` count from `folder`.
+    /// Builds a replica's configuration from `base`, using this plan's addresses and pointing every
+    /// provider of type `fake` at the fake cloud. Relative paths in `base` are resolved against
+    /// `folder`.
     pub(super) fn configuration(&self, replica: &ReplicaPlan, base: &Yaml, folder: &Path) -> Yaml {
         let mut yaml = base.clone();
         let server = yaml.map_mut("server");
         server.set("address", Yaml::text(replica.address()));
         server.set("external_address", Yaml::text(replica.address()));
-        // Certificates, like addresses, belong to the machine that the file was written for.
+        // The certificates were issued for the host that the file was written for, so they are
+        // dropped.
         server.remove("tls");
         anchor(server, "health_policy", folder);
         if matches!(server.get("backup"), Some(Yaml::Map(_))) {
-            // A group that somebody tries must not send its backups where the real ones are.
+            // A dev group must not write to the production backup destination.
             let backup = server.map_mut("backup");
             backup.remove("directory");
             backup.remove("command");
         }
         let before = yaml.get("cluster").cloned();
         yaml.set("cluster", self.cluster(replica));
-        // What is of no machine in particular stays.
+        // Host-independent cluster settings are preserved.
         for key in ["timings", "snapshot_every"] {
             if let Some(value) = before.as_ref().and_then(|cluster| cluster.get(key)) {
                 yaml.map_mut("cluster").set(key, value.clone());
@@ -186,7 +189,8 @@ impl Plan {
         yaml
     }
 
-    /// What the fake cloud takes from the first provider of type `fake`: its name and its machines' GPUs.
+    /// Returns fake cloud arguments with the name and GPU count of the first provider of type
+    /// `fake`.
     pub(super) fn cloud_of(base: &Yaml) -> Vec<String> {
         let Some(Yaml::Map(providers)) = base.get("providers") else {
             return Vec::new();
@@ -204,12 +208,12 @@ impl Plan {
         arguments
     }
 
-    /// Makes certificates for the replicas: else every user of this machine could act as one of them.
+    /// Generates peer certificates. Without them, any local user could impersonate a replica.
     pub(super) fn make_certificates(&mut self) -> Result<(), Failure> {
         let made = init_tls(&self.directory.join("tls"), &[HOST.to_owned()]);
         let made = made.map_err(|error| {
             let directory = self.directory.display();
-            Failure::refused(format!("cannot make certificates in {directory}: {error}"))
+            Failure::refused(format!("cannot create certificates in {directory}: {error}"))
         })?;
         self.certificates = made.replicas.into_iter().next().map(|(_, files)| files);
         Ok(())
@@ -236,7 +240,8 @@ impl Plan {
         cluster
     }
 
-    /// Makes the directory, or checks that an earlier run laid it out alike. Answers whether it was there.
+    /// Initializes the data directory, or checks that its recorded layout matches this plan.
+    /// Returns whether an earlier run had initialized it.
     pub(super) fn claim_directory(&self) -> Result<bool, Failure> {
         let path = self.directory.join(LAYOUT_FILE);
         let layout = Layout {
@@ -255,7 +260,7 @@ impl Plan {
                 if found == layout {
                     return Ok(true);
                 }
-                Err(self.laid_out_otherwise(found, layout))
+                Err(self.layout_mismatch(found, layout))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let text = serde_json::json!(layout).to_string();
@@ -267,46 +272,52 @@ impl Plan {
         }
     }
 
-    fn laid_out_otherwise(&self, found: Layout, wanted: Layout) -> Failure {
+    fn layout_mismatch(&self, found: Layout, wanted: Layout) -> Failure {
         let Layout { replicas, port, .. } = found;
         let directory = self.directory.display();
         if (Layout { peer_port: wanted.peer_port, ..found }) == wanted {
-            let message =
-                format!("{directory} holds a group of an earlier version, with other peer ports");
+            let message = format!(
+                "{directory} contains a group from an earlier version that uses different \
+                     peer ports"
+            );
             return Failure::usage(message)
-                .help(format!("choose another --data-dir, or remove {directory} to begin anew"));
+                .help(format!("choose another --data-dir, or remove {directory} to start over"));
         }
-        Failure::usage(format!("{directory} holds a group of {replicas} replicas on port {port}, which cannot change"))
-            .help(format!(
-                "start it with --replicas {replicas} --port {port}, choose another --data-dir, or remove {directory} to begin anew"
-            ))
+        Failure::usage(format!(
+            "{directory} contains a group of {replicas} replicas on port {port}, which cannot be \
+             changed"
+        ))
+        .help(format!(
+            "start it with --replicas {replicas} --port {port}, choose another --data-dir, \
+                 or remove {directory} to start over"
+        ))
     }
 }
 
 impl ReplicaPlan {
-    /// Where clients reach it.
+    /// Returns the replica's API address.
     pub(super) fn address(&self) -> String {
         format!("{HOST}:{}", self.port)
     }
 
-    /// Where the other replicas reach it.
+    /// Returns the replica's peer address.
     pub(super) fn peer_address(&self) -> String {
         format!("{HOST}:{}", self.peer_port)
     }
 }
 
-/// The first peer port of a group whose first API port is `port`: none that the system gives to connections, as
-/// far as the ports reach.
+/// Returns the first peer port for a group whose first API port is `port`, avoiding the ephemeral
+/// range where possible.
 fn first_peer_port(port: u16) -> u16 {
     let above = port.saturating_add(PEER_OFFSET);
-    if above.saturating_add(*REPLICAS.end()) <= FIRST_DRAWN_PORT {
+    if above.saturating_add(*REPLICAS.end()) <= FIRST_EPHEMERAL_PORT {
         above
     } else {
         port - PEER_OFFSET_DOWN
     }
 }
 
-/// Makes a path under a key absolute.
+/// Resolves the path under `key` against `folder`.
 fn anchor(yaml: &mut Yaml, key: &str, folder: &Path) {
     let Some(Yaml::Scalar(written)) = yaml.get(key) else {
         return;

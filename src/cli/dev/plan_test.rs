@@ -32,9 +32,8 @@ fn plan() -> Plan {
     Plan::new(Path::new("/tmp/group"), 3, 50_051).unwrap()
 }
 
-/// Without it two processes could be given one port, or a port other than the documented one.
 #[test]
-fn ports_are_where_the_contract_says_and_all_different() {
+fn planned_ports_match_cli_contract_and_are_unique() {
     let plan = plan();
     assert_eq!(plan.servers(), "127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053");
     assert_eq!(plan.cloud_address(), "127.0.0.1:50101");
@@ -54,9 +53,8 @@ fn ports_are_where_the_contract_says_and_all_different() {
     }
 }
 
-/// Without it an impossible plan would fail after something was started.
 #[test]
-fn counts_and_ports_out_of_range_are_refused_with_the_flag() {
+fn out_of_range_replica_count_or_port_error_names_the_flag() {
     for (count, port, flag) in [
         (0, 1, "--replicas 0"),
         (10, 1, "--replicas 10"),
@@ -68,9 +66,8 @@ fn counts_and_ports_out_of_range_are_refused_with_the_flag() {
     }
 }
 
-/// Without it an original-style file would not run as it is.
 #[test]
-fn an_original_file_loads_with_the_plans_addresses_and_the_fake_cloud() {
+fn go_style_config_loads_with_dev_addresses_and_fake_cloud() {
     let plan = plan();
     let base = Yaml::read(ORIGINAL, "navarch.yaml").unwrap();
     let yaml = plan.configuration(&plan.replicas[1], &base, Path::new("/etc/navarch"));
@@ -101,9 +98,8 @@ fn an_original_file_loads_with_the_plans_addresses_and_the_fake_cloud() {
     assert_eq!(config.warnings, Vec::<String>::new());
 }
 
-/// Without it all replicas could disagree on the fleet, which must be the same in every file.
 #[test]
-fn the_default_file_gives_every_replica_the_same_fleet() {
+fn default_config_gives_every_replica_the_same_fleet_spec() {
     let plan = plan();
     let base = Yaml::read(&navarch_config::dev_file(16), "dev").unwrap();
     let fleets: Vec<_> = plan
@@ -118,9 +114,8 @@ fn the_default_file_gives_every_replica_the_same_fleet() {
     assert!(fleets.iter().all(|fleet| *fleet == fleets[0]));
 }
 
-/// Without it a second run with other ports would start replicas that cannot find each other.
 #[test]
-fn a_directory_keeps_its_layout() {
+fn data_directory_rejects_different_replica_count_or_port() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("new");
     let plan = |count, port| Plan::new(&path, count, port).unwrap();

@@ -2,7 +2,7 @@ use std::{io, net::TcpListener};
 
 use crate::failure::Failure;
 
-/// Refuses with the first port that something else listens on.
+/// Checks that all ports are free. The error names the first one that is unavailable.
 pub(super) fn check_free(ports: &[(u16, String)]) -> Result<(), Failure> {
     for (port, purpose) in ports {
         match TcpListener::bind(("127.0.0.1", *port)) {
@@ -10,7 +10,8 @@ pub(super) fn check_free(ports: &[(u16, String)]) -> Result<(), Failure> {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
                 let message = format!("port {port}, which {purpose} needs, is in use");
                 return Err(Failure::refused(message).help(format!(
-                    "stop what listens there (`ss -ltnp 'sport = :{port}'` names it), or choose other ports with --port"
+                    "stop the process that uses it (find it with `ss -ltnp 'sport = :{port}'`), \
+                     or choose other ports with --port"
                 )));
             }
             Err(error) => {
@@ -27,9 +28,8 @@ pub(super) fn check_free(ports: &[(u16, String)]) -> Result<(), Failure> {
 mod tests {
     use super::*;
 
-    /// Without it a group would start in part and fail somewhere in a log.
     #[test]
-    fn a_port_in_use_is_named_with_its_purpose() {
+    fn port_in_use_error_names_port_and_purpose() {
         let taken = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
         let failure = check_free(&[(port, "replica r1".to_owned())]).unwrap_err().to_string();

@@ -3,31 +3,32 @@ use std::{
     time::Duration,
 };
 
-use super::child::Notice;
+use super::child::ProcessEvent;
 use crate::{
     output::Screen,
     overview::{Overview, counts, redundancy_line},
 };
 
-/// Lines of news under a live screen.
-const NEWS: usize = 10;
+/// Number of recent messages shown below the live screen.
+const MAX_MESSAGES: usize = 10;
 
-/// Clears the terminal and goes to its top left.
+/// ANSI sequence that clears the terminal and moves the cursor to the top left.
 const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
-/// What a person is told while the group runs: a live screen on a terminal, else a line for each change.
+/// The output of a running dev group: a live screen on a terminal, and otherwise one line per
+/// change.
 pub(super) struct View {
     header: String,
     live: Option<Screen>,
-    /// Whether the live screen has taken over from the lines of the start.
+    /// Whether the live screen has replaced the startup messages.
     drawn: bool,
-    news: VecDeque<String>,
-    before: Glance,
+    messages: VecDeque<String>,
+    before: StatusSnapshot,
 }
 
-/// The part of the fleet's state whose changes are told.
+/// The parts of the status whose changes are reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Glance {
+struct StatusSnapshot {
     leader: Option<String>,
     redundancy: String,
     nodes: String,
@@ -36,57 +37,59 @@ struct Glance {
 }
 
 impl View {
-    /// A view under `header`; live on a screen with a width.
+    /// Creates a view with the given header. It uses the live screen if `screen` is a terminal.
     pub(super) fn new(header: String, screen: Screen) -> Self {
         Self {
             header,
             live: screen.width.map(|_| screen),
             drawn: false,
-            news: VecDeque::new(),
-            before: Glance::default(),
+            messages: VecDeque::new(),
+            before: StatusSnapshot::default(),
         }
     }
 
-    /// What to write for a line of news: the line itself, or nothing until the screen is drawn again.
-    pub(super) fn news(&mut self, line: String) -> String {
+    /// Records a message and returns the text to print, which is empty if the next redraw will show
+    /// the message.
+    pub(super) fn add_message(&mut self, line: String) -> String {
         let text = if self.drawn { String::new() } else { format!("{line}\n") };
         if self.live.is_some() {
-            self.news.push_back(line);
-            self.news.drain(..self.news.len().saturating_sub(NEWS));
+            self.messages.push_back(line);
+            self.messages.drain(..self.messages.len().saturating_sub(MAX_MESSAGES));
         }
         text
     }
 
-    /// What to write after a look at the group.
-    pub(super) fn looked(&mut self, overview: &Overview, now_ms: u64) -> String {
-        let glance = Glance::of(overview);
-        let lines = glance.changes_since(&self.before);
-        self.before = glance;
-        let text: String = lines.into_iter().map(|line| self.news(line)).collect();
+    /// Returns the text to print for a newly fetched status.
+    pub(super) fn update(&mut self, overview: &Overview, now_ms: u64) -> String {
+        let snapshot = StatusSnapshot::of(overview);
+        let lines = snapshot.changes_since(&self.before);
+        self.before = snapshot;
+        let text: String = lines.into_iter().map(|line| self.add_message(line)).collect();
         match self.live {
             Some(screen) => {
                 self.drawn = true;
-                let news: Vec<_> = self.news.iter().map(String::as_str).collect();
-                // Control loops would push the news off a small terminal; `navarch status` shows them.
+                let recent: Vec<_> = self.messages.iter().map(String::as_str).collect();
+                // The controller table would push the messages off a small terminal.
+                // `navarch status` still shows it.
                 let mut shown = overview.clone();
                 shown.fleet.controllers.clear();
                 let status = shown.render(now_ms, false, screen);
-                format!("{CLEAR}{}\n\n{status}\n\n{}\n", self.header, news.join("\n"))
+                format!("{CLEAR}{}\n\n{status}\n\n{}\n", self.header, recent.join("\n"))
             }
             None => text,
         }
     }
 
-    /// What to write when nobody answered.
+    /// Returns the text to print when the status request failed.
     pub(super) fn unanswered(&mut self) -> String {
         if self.before.leader.take().is_none() {
             return String::new();
         }
-        self.news("no leader answers".to_owned())
+        self.add_message("no leader is responding".to_owned())
     }
 }
 
-impl Glance {
+impl StatusSnapshot {
     fn of(overview: &Overview) -> Self {
         let pool = |pool: &navarch_proto::api::PoolInfo| {
             let mut line = format!(
@@ -137,16 +140,16 @@ impl Glance {
     }
 }
 
-/// A notice as a line.
-pub(super) fn notice_line(notice: &Notice) -> String {
-    match notice {
-        Notice::Started { name, pid } => format!("{name} started (pid {pid})"),
-        Notice::Unstartable { name, reason } => format!("{name} cannot be started: {reason}"),
-        Notice::Ended { name, how, restart: Some(wait) } => {
-            format!("{name} {how}; it is started again in {}", seconds(*wait))
+/// Formats a process event as one line.
+pub(super) fn event_line(event: &ProcessEvent) -> String {
+    match event {
+        ProcessEvent::Started { name, pid } => format!("{name} started (pid {pid})"),
+        ProcessEvent::StartFailed { name, reason } => format!("{name} cannot be started: {reason}"),
+        ProcessEvent::Exited { name, how, restart: Some(wait) } => {
+            format!("{name} {how}; restarting in {}", seconds(*wait))
         }
-        Notice::Ended { name, how, restart: None } => {
-            format!("{name} {how}; it is not started again (--restart-after 0)")
+        ProcessEvent::Exited { name, how, restart: None } => {
+            format!("{name} {how}; not restarting (--restart-after 0)")
         }
     }
 }
@@ -191,45 +194,43 @@ mod tests {
         }
     }
 
-    /// Without it a log of `dev` would repeat itself every second, or miss a failover.
     #[test]
-    fn plain_lines_tell_changes_only() {
+    fn non_terminal_view_prints_only_changes() {
         let mut view = View::new(String::new(), Screen::default());
         assert_eq!(
-            view.looked(&overview(1, 0), 0),
+            view.update(&overview(1, 0), 0),
             "leader: r1 (term 3)\nredundancy: one replica may fail\npool training: 0 of 16 running, 0 healthy\nnodes: 0\n"
         );
-        assert_eq!(view.looked(&overview(1, 0), 0), "");
-        assert_eq!(view.unanswered(), "no leader answers\n");
+        assert_eq!(view.update(&overview(1, 0), 0), "");
+        assert_eq!(view.unanswered(), "no leader is responding\n");
         assert_eq!(view.unanswered(), "");
-        assert_eq!(view.looked(&overview(2, 0), 0), "leader: r2 (term 3)\n");
-        let grown = view.looked(&overview(2, 16), 0);
+        assert_eq!(view.update(&overview(2, 0), 0), "leader: r2 (term 3)\n");
+        let grown = view.update(&overview(2, 16), 0);
         assert_eq!(grown, "pool training: 16 of 16 running, 16 healthy\nnodes: 16 (16 active)\n");
         let mut reduced = overview(2, 16);
         reduced.group.replicas[0].state = "unreachable".to_owned();
         let expected = "redundancy: r1 is unreachable; no further replica may fail\n";
-        assert_eq!(view.looked(&reduced, 0), expected);
+        assert_eq!(view.update(&reduced, 0), expected);
     }
 
-    /// Without it a person at a terminal would not see that a replica was killed.
     #[test]
-    fn the_live_screen_keeps_the_news() {
-        let screen = Screen { width: Some(100), colour: false };
+    fn live_screen_shows_bounded_list_of_recent_messages() {
+        let screen = Screen { width: Some(100), color: false };
         let mut view = View::new("header".to_owned(), screen);
-        let notice = Notice::Ended {
+        let event = ProcessEvent::Exited {
             name: "r2".to_owned(),
             how: "was killed by signal 9".to_owned(),
             restart: Some(Duration::from_secs(5)),
         };
-        assert!(view.news("r1 serves".to_owned()).starts_with("r1 serves"));
-        view.looked(&overview(1, 0), 0);
-        assert_eq!(view.news(notice_line(&notice)), "");
-        let text = view.looked(&overview(1, 3), 0);
+        assert!(view.add_message("r1 serves".to_owned()).starts_with("r1 serves"));
+        view.update(&overview(1, 0), 0);
+        assert_eq!(view.add_message(event_line(&event)), "");
+        let text = view.update(&overview(1, 3), 0);
         assert!(text.starts_with(CLEAR) && text.contains("header"), "{text}");
-        assert!(text.contains("r2 was killed by signal 9; it is started again in 5s"), "{text}");
+        assert!(text.contains("r2 was killed by signal 9; restarting in 5s"), "{text}");
         for number in 0..100 {
-            view.news(number.to_string());
+            view.add_message(number.to_string());
         }
-        assert_eq!(view.news.len(), NEWS);
+        assert_eq!(view.messages.len(), MAX_MESSAGES);
     }
 }

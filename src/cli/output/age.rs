@@ -6,32 +6,32 @@ const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// What a table shows for a time that is not known.
+/// Placeholder for an unknown time.
 const UNKNOWN: &str = "-";
 
-/// How long ago `time` was, like `3m5s` or `4d2h`.
+/// Formats the time elapsed since `time`, such as `3m5s` or `4d2h`.
 pub(crate) fn age(time: Option<&Timestamp>, now_ms: u64) -> String {
     match time {
-        Some(time) => humanise(now_ms.saturating_sub(to_unix_ms(time))),
+        Some(time) => humanize(now_ms.saturating_sub(to_unix_ms(time))),
         None => UNKNOWN.to_owned(),
     }
 }
 
-/// How far ahead `time` is; `-` when it is not set or has passed.
+/// Formats the time remaining until `time`, or `-` if it is unset or in the past.
 pub(crate) fn ahead(time: Option<&Timestamp>, now_ms: u64) -> String {
     match time.map(to_unix_ms) {
-        Some(at) if at > now_ms => humanise(at - now_ms),
+        Some(at) if at > now_ms => humanize(at - now_ms),
         _ => UNKNOWN.to_owned(),
     }
 }
 
-/// A time as RFC 3339 in UTC.
+/// Formats a time as RFC 3339 in UTC.
 pub(crate) fn rfc3339(time: Option<&Timestamp>) -> String {
     time.map_or_else(|| UNKNOWN.to_owned(), Timestamp::to_string)
 }
 
-/// A span of time in at most two units, as precise as its size deserves.
-pub(crate) fn humanise(ms: u64) -> String {
+/// Formats a duration in at most two units. Longer durations use coarser units.
+pub(crate) fn humanize(ms: u64) -> String {
     let seconds = ms / SECOND_MS;
     match seconds {
         0..120 => format!("{seconds}s"),
@@ -55,9 +55,8 @@ fn two(large: u64, large_unit: &str, small: u64, small_unit: &str) -> String {
 mod tests {
     use super::*;
 
-    /// Without it an age column could mislead by a unit.
     #[test]
-    fn ages_are_short_and_precise_enough() {
+    fn longer_durations_are_formatted_in_coarser_units() {
         let table = [
             (0, "0s"),
             (119, "119s"),
@@ -70,13 +69,12 @@ mod tests {
             (400 * 86_400, "400d"),
         ];
         for (seconds, expected) in table {
-            assert_eq!(humanise(seconds * 1_000), expected);
+            assert_eq!(humanize(seconds * 1_000), expected);
         }
     }
 
-    /// Without it a node that never beat would look as old as the epoch, and a passed hold as a hold.
     #[test]
-    fn unknown_and_passed_times_show_a_dash() {
+    fn unset_time_and_expired_deadline_are_shown_as_dash() {
         let time = Timestamp { seconds: 100, nanos: 0 };
         assert_eq!(age(None, 5_000), "-");
         assert_eq!(age(Some(&time), 50_000), "0s");

@@ -1,19 +1,19 @@
 use clap::ValueEnum;
 use serde::Deserialize;
 
-/// How data is written on stdout.
+/// The format of command output on stdout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Format {
-    /// A table that fits the terminal.
+    /// A table that fits the terminal width.
     #[default]
     Table,
-    /// A table with every column.
+    /// A table with all columns.
     Wide,
-    /// The messages as JSON; lists are arrays.
+    /// JSON; lists are printed as arrays.
     Json,
-    /// The same as YAML.
+    /// YAML, with the same structure as JSON.
     Yaml,
-    /// Names alone, one a line.
+    /// Names only, one per line.
     Name,
 }

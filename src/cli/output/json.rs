@@ -8,10 +8,11 @@ use serde_json::{Map, Value};
 
 use crate::failure::Failure;
 
-/// The JSON of a protobuf message: field names and enum values as the `.proto` files spell them, 64-bit
-/// numbers as numbers, times as RFC 3339. Every field is there: what is not set is `null`, empty or zero.
+/// Converts a protobuf message to JSON. `full_name` is its package-qualified name, such as
+/// `navarch.NodeInfo`.
 ///
-/// `full_name` is the message's name with its package, like `navarch.NodeInfo`.
+/// Field names and enum values are spelled as in the `.proto` files, 64-bit integers are numbers,
+/// and times are RFC 3339. Unset fields are included as `null`, empty or zero.
 pub(crate) fn message_value<M: Message>(full_name: &str, message: &M) -> Result<Value, Failure> {
     let wrong =
         |reason: String| Failure::refused(format!("cannot show a {full_name} as JSON: {reason}"));
@@ -19,7 +20,7 @@ pub(crate) fn message_value<M: Message>(full_name: &str, message: &M) -> Result<
         .as_ref()
         .map_err(|reason| wrong(reason.clone()))?
         .get_message_by_name(full_name)
-        .ok_or_else(|| wrong("this program does not know the message".to_owned()))?;
+        .ok_or_else(|| wrong("unknown message type".to_owned()))?;
     let message = DynamicMessage::decode(descriptor, message.encode_to_vec().as_slice())
         .map_err(|error| wrong(error.to_string()))?;
     let options = SerializeOptions::new()
@@ -33,7 +34,7 @@ pub(crate) fn message_value<M: Message>(full_name: &str, message: &M) -> Result<
     Ok(value)
 }
 
-/// Reads a protobuf message from its JSON, as proto3 has it.
+/// Parses a protobuf message from its proto3 JSON representation.
 pub(crate) fn read_message<M: Message + Default>(
     full_name: &str,
     value: Value,
@@ -42,7 +43,7 @@ pub(crate) fn read_message<M: Message + Default>(
         .as_ref()
         .map_err(Clone::clone)?
         .get_message_by_name(full_name)
-        .ok_or_else(|| format!("this program does not know {full_name}"))?;
+        .ok_or_else(|| format!("unknown message type {full_name}"))?;
     let message =
         DynamicMessage::deserialize(descriptor, value).map_err(|error| error.to_string())?;
     M::decode(message.encode_to_vec().as_slice()).map_err(|error| error.to_string())
@@ -55,10 +56,11 @@ fn pool() -> &'static Result<DescriptorPool, String> {
     })
 }
 
-/// Adds `null` for each field that can be absent and is, so that scripts find every name.
+/// Inserts `null` for each unset optional field, so that scripts can rely on every key being
+/// present.
 fn fill_absent(message: &DynamicMessage, value: &mut Value) {
     let Value::Object(object) = value else {
-        // Well-known types such as timestamps are no objects in JSON.
+        // Well-known types such as timestamps are not objects in JSON.
         return;
     };
     for field in message.descriptor().fields() {
@@ -112,9 +114,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it scripts would meet other names or types than the contract promises.
     #[test]
-    fn fields_enums_numbers_and_times_are_as_the_contract_says() {
+    fn json_fields_enums_numbers_and_times_match_cli_contract() {
         let replica =
             api::ReplicaInfo { id: 1 << 40, role: "leader".to_owned(), ..Default::default() };
         let value = message_value("navarch.ReplicaInfo", &replica).unwrap();

@@ -1,14 +1,14 @@
-//! What commands write on stdout.
+//! Command output.
 //!
-//! | module | what is there |
+//! | module | contents |
 //! |---|---|
-//! | `format` | table, wide, JSON, YAML, names |
-//! | `printer` | writes records in the format that was asked for |
-//! | `progress` | how long work goes, on stderr |
-//! | `record` | what a message must tell to be listed |
-//! | `table` | rows that fit the terminal |
-//! | `json` | messages as JSON |
-//! | `age` | times as people say them |
+//! | `format` | the output formats |
+//! | `printer` | writes records in the selected format |
+//! | `progress` | progress messages on stderr |
+//! | `record` | the trait for messages that can be shown as table rows |
+//! | `table` | tables that fit the terminal width |
+//! | `json` | conversion of protobuf messages to JSON |
+//! | `age` | human-readable times and durations |
 
 pub(crate) mod age;
 mod format;
@@ -18,7 +18,7 @@ mod progress;
 mod record;
 mod table;
 
-/// Clears the terminal and goes to its top left.
+/// ANSI sequence that clears the terminal and moves the cursor to the top left.
 pub(crate) const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
 pub(crate) use format::Format;
@@ -26,4 +26,4 @@ pub(crate) use json::{message_value, read_message};
 pub(crate) use printer::{Printer, ResultLine, message};
 pub(crate) use progress::Progress;
 pub(crate) use record::Record;
-pub(crate) use table::{Cell, Column, Screen, Tone, one_line_of, render, render_pairs};
+pub(crate) use table::{Cell, CellStyle, Column, Screen, one_line_of, render, render_pairs};

@@ -12,14 +12,15 @@ use super::{
 };
 use crate::failure::Failure;
 
-/// The result of one change: `text` for people, `name` or `value` for programs.
+/// The result of one change: `text` for table output, `name` for `-o name`, and `value` for JSON
+/// and YAML.
 pub(crate) struct ResultLine {
     pub(crate) text: String,
     pub(crate) name: String,
     pub(crate) value: Value,
 }
 
-/// Writes data on stdout in the format that was asked for, and messages on stderr.
+/// Writes command output to stdout in the selected format.
 pub(crate) struct Printer {
     format: Format,
     screen: Screen,
@@ -28,17 +29,17 @@ pub(crate) struct Printer {
 }
 
 impl Printer {
-    /// A printer on the process's stdout.
+    /// Creates a printer for stdout, detecting the terminal's width and color support.
     pub(crate) fn stdout(format: Format, clock: Clock) -> Self {
         let terminal = io::stdout().is_terminal();
         let screen = Screen {
             width: terminal.then(terminal_width).flatten(),
-            colour: terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
+            color: terminal && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty()),
         };
         Self::new(format, screen, clock, Box::new(io::stdout()))
     }
 
-    /// A printer on anything else.
+    /// Creates a printer that writes to `out`.
     pub(crate) fn new(
         format: Format,
         screen: Screen,
@@ -48,17 +49,17 @@ impl Printer {
         Self { format, screen, clock, out }
     }
 
-    /// The format that was asked for.
+    /// Returns the selected output format.
     pub(crate) fn format(&self) -> Format {
         self.format
     }
 
-    /// Where it is shown.
+    /// Returns the width and color support of the output.
     pub(crate) fn screen(&self) -> Screen {
         self.screen
     }
 
-    /// Writes a list; an empty table says `empty` on stderr instead.
+    /// Prints a list of records. If a table would have no rows, prints `empty` to stderr instead.
     pub(crate) fn list<R: Record>(&mut self, records: &[R], empty: &str) -> Result<(), Failure> {
         match self.format {
             Format::Table | Format::Wide if records.is_empty() => {
@@ -80,7 +81,7 @@ impl Printer {
         }
     }
 
-    /// Writes the page about one record.
+    /// Prints the details of one record.
     pub(crate) fn one<R: Record>(&mut self, record: &R) -> Result<(), Failure> {
         match self.format {
             Format::Table | Format::Wide => {
@@ -92,7 +93,7 @@ impl Printer {
         }
     }
 
-    /// Writes the result of a change: `text` for people, `name` or `value` for programs.
+    /// Prints the result of a change as `text`, `name` or `value`, depending on the output format.
     pub(crate) fn result(&mut self, text: &str, name: &str, value: &Value) -> Result<(), Failure> {
         match self.format {
             Format::Table | Format::Wide => self.line(text),
@@ -101,7 +102,7 @@ impl Printer {
         }
     }
 
-    /// Writes the results of changes; programs get a list where `many` were asked for.
+    /// Prints the results of several changes. If `many` is set, JSON and YAML output is a list.
     pub(crate) fn results(&mut self, lines: &[ResultLine], many: bool) -> Result<(), Failure> {
         match self.format {
             Format::Json | Format::Yaml if many => {
@@ -114,19 +115,19 @@ impl Printer {
         }
     }
 
-    /// Writes a value as JSON, or as YAML where that was asked for.
+    /// Prints a value as YAML if that format is selected, and otherwise as JSON.
     pub(crate) fn value<T: Serialize>(&mut self, value: &T) -> Result<(), Failure> {
         let text = if self.format == Format::Yaml {
             serde_saphyr::to_string(value).map_err(|error| error.to_string())
         } else {
             serde_json::to_string_pretty(value).map_err(|error| error.to_string())
         };
-        let text =
-            text.map_err(|error| Failure::refused(format!("cannot write the answer: {error}")))?;
+        let text = text
+            .map_err(|error| Failure::refused(format!("cannot serialize the output: {error}")))?;
         self.line(text.trim_end())
     }
 
-    /// Writes one line of JSON, or one YAML document: an item of a stream.
+    /// Prints one item of a stream, as a line of JSON or as a YAML document.
     pub(crate) fn item(&mut self, value: &Value) -> Result<(), Failure> {
         if self.format == Format::Yaml {
             self.line("---")?;
@@ -135,26 +136,26 @@ impl Printer {
         self.line(&value.to_string())
     }
 
-    /// Writes `text` as it is.
+    /// Prints `text` without a trailing newline.
     pub(crate) fn text(&mut self, text: &str) -> Result<(), Failure> {
         self.out.write_all(text.as_bytes())?;
         Ok(self.out.flush()?)
     }
 
-    /// Writes `text` and the end of the line.
+    /// Prints `text` followed by a newline.
     pub(crate) fn line(&mut self, text: &str) -> Result<(), Failure> {
         writeln!(self.out, "{text}")?;
         Ok(self.out.flush()?)
     }
 }
 
-/// Tells the person something that is no data.
+/// Prints an informational message to stderr.
 pub(crate) fn message(text: &str) {
-    // Nobody is left to be told when stderr is closed.
+    // A write error is ignored, because there is nowhere else to report it.
     let _ = writeln!(io::stderr(), "{text}");
 }
 
-/// `COLUMNS` where it is set, else what the terminal says.
+/// Returns `COLUMNS` if it is set, and otherwise the terminal's width.
 fn terminal_width() -> Option<u16> {
     let set = std::env::var("COLUMNS").ok();
     set.and_then(|columns| columns.parse().ok())

@@ -2,22 +2,22 @@ use indicatif::ProgressBar;
 
 use super::printer::message;
 
-/// Tells on stderr how long work goes: in place on a terminal, else a line each time.
+/// Shows progress on stderr: as a spinner on a terminal, and otherwise as one line per update.
 pub(crate) struct Progress {
     bar: Option<ProgressBar>,
 }
 
 impl Progress {
-    /// Nothing to tell yet.
+    /// Creates a progress indicator with no message.
     pub(crate) fn start() -> Self {
         let bar = ProgressBar::new_spinner();
-        // indicatif hides itself where stderr is no terminal.
+        // `indicatif` hides the spinner if stderr is not a terminal.
         let bar = (!bar.is_hidden()).then_some(bar);
         Self { bar }
     }
 
-    /// Tells how it goes.
-    pub(crate) fn say(&self, text: &str) {
+    /// Shows a new progress message.
+    pub(crate) fn update(&self, text: &str) {
         match &self.bar {
             Some(bar) => {
                 bar.set_message(text.to_owned());
@@ -27,7 +27,7 @@ impl Progress {
         }
     }
 
-    /// Leaves the terminal as it was.
+    /// Removes the spinner from the terminal.
     pub(crate) fn finish(self) {
         if let Some(bar) = self.bar {
             bar.finish_and_clear();

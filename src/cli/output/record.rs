@@ -2,20 +2,20 @@ use prost::Message;
 
 use super::table::{Cell, Column};
 
-/// A message that can be listed and shown.
+/// A protobuf message that can be printed as a table row or as a detail view.
 pub(crate) trait Record: Message {
-    /// The message's name with its package.
+    /// The package-qualified message name.
     const MESSAGE: &'static str;
-    /// What a list of them shows.
+    /// The table columns for this record type.
     const COLUMNS: &'static [Column];
 
-    /// What other commands call it.
+    /// Returns the name that identifies this record on the command line.
     fn name(&self) -> String;
 
-    /// One cell a column; `now_ms` is the wall clock, for ages.
+    /// Returns one cell per column. Ages are computed from the wall-clock time `now_ms`.
     fn cells(&self, now_ms: u64) -> Vec<Cell>;
 
-    /// Names and values of the page about this one alone.
+    /// Returns the labels and values for the record's detail view.
     fn details(&self, now_ms: u64) -> Vec<(&'static str, Cell)> {
         Self::COLUMNS.iter().map(|column| column.header).zip(self.cells(now_ms)).collect()
     }

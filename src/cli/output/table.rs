@@ -2,17 +2,17 @@ use comfy_table::{
     Attribute, Cell as TableCell, Color, ContentArrangement, Row, Table, TableStyle,
 };
 
-/// How good or bad a cell's content is; shown in colour where the terminal has it.
+/// The severity of a cell's value, which determines its color.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Tone {
-    /// Nothing to say about it.
+pub(crate) enum CellStyle {
+    /// No color.
     #[default]
     Plain,
-    /// As it should be.
+    /// A healthy value, shown in green.
     Good,
-    /// Worth a look.
-    Doubtful,
-    /// Wrong.
+    /// A value that may need attention, shown in yellow.
+    Warning,
+    /// A failure, shown in red.
     Bad,
 }
 
@@ -20,16 +20,16 @@ pub(crate) enum Tone {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Cell {
     text: String,
-    tone: Tone,
+    style: CellStyle,
 }
 
 impl Cell {
-    /// A value with a tone.
-    pub(crate) fn toned(text: impl Into<String>, tone: Tone) -> Self {
-        Self { text: printable(&text.into()), tone }
+    /// Creates a cell with the given style.
+    pub(crate) fn styled(text: impl Into<String>, style: CellStyle) -> Self {
+        Self { text: printable(&text.into()), style }
     }
 
-    /// The text that is shown.
+    /// Returns the cell's text.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
@@ -37,47 +37,47 @@ impl Cell {
 
 impl<T: Into<String>> From<T> for Cell {
     fn from(text: T) -> Self {
-        Self::toned(text, Tone::Plain)
+        Self::styled(text, CellStyle::Plain)
     }
 }
 
 /// A column of a table.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Column {
-    /// What stands above it.
+    /// The column's header text.
     pub(crate) header: &'static str,
-    /// Shown only by `-o wide`.
+    /// Whether the column appears only with `-o wide`.
     pub(crate) wide: bool,
 }
 
 impl Column {
-    /// A column of every table.
+    /// Creates a column that is always shown.
     pub(crate) const fn always(header: &'static str) -> Self {
         Self { header, wide: false }
     }
 
-    /// A column of wide tables.
+    /// Creates a column that is shown only with `-o wide`.
     pub(crate) const fn wide(header: &'static str) -> Self {
         Self { header, wide: true }
     }
 }
 
-/// Where a table is shown.
+/// The width and color support of the output device.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Screen {
-    /// Characters in a line; rows are cut to fit. `None`: no limit, as in a file or a pipe.
+    /// Line width that rows are truncated to, or `None` for a file or pipe.
     pub(crate) width: Option<u16>,
-    /// Whether colour is welcome.
-    pub(crate) colour: bool,
+    /// Whether to use ANSI colors.
+    pub(crate) color: bool,
 }
 
-/// Lays out `rows` under `columns`; with `wide` the columns for wide tables are shown too.
+/// Renders a table. Wide-only columns are included if `wide` is set.
 pub(crate) fn render(columns: &[Column], rows: &[Vec<Cell>], wide: bool, screen: Screen) -> String {
     let shown = |index: &usize| columns.get(*index).is_some_and(|column| wide || !column.wide);
     let mut table = Table::new();
     table.load_style(TableStyle::new());
     table.force_no_tty();
-    if screen.colour {
+    if screen.color {
         table.enforce_styling();
     }
     if let Some(width) = screen.width {
@@ -88,7 +88,7 @@ pub(crate) fn render(columns: &[Column], rows: &[Vec<Cell>], wide: bool, screen:
     }
     let headers = (0..columns.len()).filter(shown).map(|index| {
         let cell = TableCell::new(columns[index].header);
-        if screen.colour {
+        if screen.color {
             return cell.add_attribute(Attribute::Bold);
         }
         cell
@@ -104,14 +104,14 @@ pub(crate) fn render(columns: &[Column], rows: &[Vec<Cell>], wide: bool, screen:
     table.trim_fmt()
 }
 
-/// Lays out names and values, one pair a line.
+/// Renders label-value pairs, one per line.
 pub(crate) fn render_pairs(pairs: &[(&str, Cell)], screen: Screen) -> String {
     let width = pairs.iter().map(|(name, _)| name.chars().count()).max();
     let width = width.unwrap_or(0) + 2;
     let mut text = String::new();
     for (name, value) in pairs {
         let label = format!("{name}:");
-        let value = match (screen.colour, ansi_colour(value.tone)) {
+        let value = match (screen.color, ansi_color(value.style)) {
             (true, Some(code)) => format!("\u{1b}[{code}m{}\u{1b}[0m", value.text),
             _ => value.text.clone(),
         };
@@ -130,21 +130,21 @@ fn one_line(cells: Vec<TableCell>) -> Row {
 
 fn cell(cell: &Cell, screen: Screen) -> TableCell {
     let shown = TableCell::new(&cell.text);
-    let colour = match cell.tone {
-        Tone::Plain => return shown,
-        Tone::Good => Color::Green,
-        Tone::Doubtful => Color::Yellow,
-        Tone::Bad => Color::Red,
+    let color = match cell.style {
+        CellStyle::Plain => return shown,
+        CellStyle::Good => Color::Green,
+        CellStyle::Warning => Color::Yellow,
+        CellStyle::Bad => Color::Red,
     };
-    if screen.colour { shown.fg(colour) } else { shown }
+    if screen.color { shown.fg(color) } else { shown }
 }
 
-fn ansi_colour(tone: Tone) -> Option<u8> {
-    match tone {
-        Tone::Plain => None,
-        Tone::Good => Some(32),
-        Tone::Doubtful => Some(33),
-        Tone::Bad => Some(31),
+fn ansi_color(style: CellStyle) -> Option<u8> {
+    match style {
+        CellStyle::Plain => None,
+        CellStyle::Good => Some(32),
+        CellStyle::Warning => Some(33),
+        CellStyle::Bad => Some(31),
     }
 }
 
@@ -152,7 +152,8 @@ fn printable(text: &str) -> String {
     if text.is_empty() { "-".to_owned() } else { one_line_of(text) }
 }
 
-/// Text from elsewhere, which must not move the cursor, colour the screen or begin a line that looks like ours.
+/// Replaces unprintable characters with spaces, so that untrusted text cannot inject escape
+/// sequences or fake output lines.
 pub(crate) fn one_line_of(text: &str) -> String {
     text.replace(navarch_outbound::is_unprintable, " ")
 }
@@ -166,14 +167,17 @@ mod tests {
 
     fn rows() -> Vec<Vec<Cell>> {
         vec![
-            vec!["node-1".into(), Cell::toned("active", Tone::Good), "".into()],
-            vec!["node-22".into(), Cell::toned("unhealthy", Tone::Bad), "XID 79\nfell off".into()],
+            vec!["node-1".into(), Cell::styled("active", CellStyle::Good), "".into()],
+            vec![
+                "node-22".into(),
+                Cell::styled("unhealthy", CellStyle::Bad),
+                "XID 79\nfell off".into(),
+            ],
         ]
     }
 
-    /// Without it columns could run into each other, or a value break the row.
     #[test]
-    fn columns_line_up_and_wide_ones_wait_for_wide() {
+    fn table_aligns_columns_and_hides_wide_columns_by_default() {
         let narrow = render(&COLUMNS, &rows(), false, Screen::default());
         let wide = render(&COLUMNS, &rows(), true, Screen::default());
         assert_eq!(narrow, "ID       Status\nnode-1   active\nnode-22  unhealthy");
@@ -183,26 +187,24 @@ mod tests {
         );
     }
 
-    /// Without it a long reason would wrap and make a table unreadable.
     #[test]
-    fn rows_are_cut_to_the_screen() {
+    fn table_rows_are_truncated_to_screen_width() {
         let long = "a long reason without an end that goes on and on over the edge of the screen";
         let rows = vec![vec!["node-1".into(), "active".into(), long.into()]];
-        let screen = Screen { width: Some(50), colour: false };
+        let screen = Screen { width: Some(50), color: false };
         let text = render(&COLUMNS, &rows, true, screen);
         assert_eq!(text.lines().count(), 2, "{text}");
         assert!(text.lines().all(|line| line.chars().count() <= 50), "{text}");
         assert!(text.contains("node-1") && text.contains('…'), "{text}");
     }
 
-    /// Without it NO_COLOR and files would get escape sequences.
     #[test]
-    fn colour_appears_only_where_it_is_welcome() {
+    fn table_uses_ansi_colors_only_if_enabled() {
         let plain = render(&COLUMNS, &rows(), false, Screen::default());
-        let coloured = render(&COLUMNS, &rows(), false, Screen { width: None, colour: true });
+        let colored = render(&COLUMNS, &rows(), false, Screen { width: None, color: true });
         assert!(!plain.contains('\u{1b}'));
-        assert!(coloured.contains('\u{1b}'));
-        let pairs = [("Status", Cell::toned("lost", Tone::Bad)), ("ID", "x".into())];
+        assert!(colored.contains('\u{1b}'));
+        let pairs = [("Status", Cell::styled("lost", CellStyle::Bad)), ("ID", "x".into())];
         assert_eq!(render_pairs(&pairs, Screen::default()), "Status: lost\nID:     x");
     }
 }

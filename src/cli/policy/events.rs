@@ -1,7 +1,7 @@
 use std::fs;
 
 use navarch_fleet::{LogTime, NodeHistory};
-use navarch_health::{Past, Policy};
+use navarch_health::{Policy, ReportContext};
 use navarch_host::Clock;
 use navarch_proto::api::{HealthEvent, ReportHealthRequest};
 use serde_json::Value;
@@ -9,38 +9,38 @@ use serde_json::Value;
 use super::outcome::Outcome;
 use crate::{failure::Failure, output::read_message};
 
-/// Between events that do not say when they were.
-const APART_MS: u64 = 60_000;
-/// When the first of them is.
+/// Time between consecutive events that have no timestamp.
+const EVENT_SPACING_MS: u64 = 60_000;
+/// Time of the first event if it has no timestamp.
 const FIRST_MS: u64 = 1_700_000_000_000;
-/// Bytes of a file of events.
+/// Maximum size of an event file, in bytes.
 const MAX_FILE: u64 = 64 << 20;
-/// Evaluations that are timed, after one that warms up.
+/// Number of timed evaluations, which follow one warm-up evaluation.
 const ROUNDS: u32 = 100;
 
-/// An event to try a policy on.
+/// An event to test a policy against.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Given {
-    /// What people call it; empty: nothing.
+pub(super) struct PolicyInput {
+    /// Description of a sample event. Empty for user-supplied events.
     pub(super) label: &'static str,
     pub(super) event: HealthEvent,
 }
 
-impl Given {
+impl PolicyInput {
     pub(super) fn sample((label, event): (&'static str, HealthEvent)) -> Self {
         Self { label, event }
     }
 }
 
-/// Reads what `--event` was given.
-pub(super) fn read(arguments: &[String]) -> Result<Vec<Given>, Failure> {
+/// Parses the values of `--event`.
+pub(super) fn read(arguments: &[String]) -> Result<Vec<PolicyInput>, Failure> {
     let mut all = Vec::new();
     for argument in arguments {
-        let (place, text) = match argument.strip_prefix('@') {
+        let (source, text) = match argument.strip_prefix('@') {
             Some(file) => (file.to_owned(), read_file(file)?),
             None => ("--event".to_owned(), argument.clone()),
         };
-        let value: Value = serde_json::from_str(&text).map_err(|error| wrong(&place, &error))?;
+        let value: Value = serde_json::from_str(&text).map_err(|error| wrong(&source, &error))?;
         let values = match value {
             Value::Array(values) => values,
             value => vec![value],
@@ -48,16 +48,16 @@ pub(super) fn read(arguments: &[String]) -> Result<Vec<Given>, Failure> {
         for (position, value) in values.into_iter().enumerate() {
             let event = read_message("navarch.HealthEvent", value);
             let event =
-                event.map_err(|error| wrong(&format!("{place}, event {position}"), &error))?;
-            all.push(Given { label: "", event });
+                event.map_err(|error| wrong(&format!("{source}, event {position}"), &error))?;
+            all.push(PolicyInput { label: "", event });
         }
     }
     Ok(all)
 }
 
-fn wrong(place: &str, error: &dyn std::fmt::Display) -> Failure {
+fn wrong(source: &str, error: &dyn std::fmt::Display) -> Failure {
     let example = r#"write one like {"eventType": "HEALTH_EVENT_TYPE_XID", "gpuIndex": 3, "metrics": {"xid_code": "79"}}"#;
-    Failure::usage(format!("{place}: not a health event: {error}")).help(example)
+    Failure::usage(format!("{source}: not a health event: {error}")).help(example)
 }
 
 fn read_file(file: &str) -> Result<String, Failure> {
@@ -65,13 +65,14 @@ fn read_file(file: &str) -> Result<String, Failure> {
     let bytes = fs::metadata(file).map_err(unreadable)?.len();
     if bytes > MAX_FILE {
         return Err(Failure::usage(format!(
-            "{file} has {bytes} bytes, and a file of events at most {MAX_FILE}: try fewer"
+            "{file} has {bytes} bytes, but an event file may have at most {MAX_FILE}: use fewer \
+             events"
         )));
     }
     fs::read_to_string(file).map_err(unreadable)
 }
 
-/// A node that reports one event after the other.
+/// A simulated node that reports events in sequence and keeps their history.
 #[derive(Default)]
 pub(super) struct Node {
     reports: u64,
@@ -80,19 +81,19 @@ pub(super) struct Node {
 }
 
 impl Node {
-    /// What a policy makes of its next event.
+    /// Evaluates the node's next event against `policy`, and times the evaluation.
     pub(super) fn report(
         &mut self,
         policy: &Policy,
-        given: Given,
+        input: PolicyInput,
         clock: &Clock,
     ) -> Result<Outcome, Failure> {
         self.reports += 1;
-        let now = self.time_of(&given.event);
+        let now = self.time_of(&input.event);
         self.now = Some(now);
         let request_id = self.reports.to_string();
-        let report = ReportHealthRequest { events: vec![given.event], ..Default::default() };
-        let past = Past { history: Some(&self.history), now, request_id: &request_id };
+        let report = ReportHealthRequest { events: vec![input.event], ..Default::default() };
+        let past = ReportContext { history: Some(&self.history), now, request_id: &request_id };
         let judge = || {
             policy
                 .judge_after(&report, past)
@@ -108,19 +109,20 @@ impl Node {
             self.history.add(*event);
         }
         let event = report.events.into_iter().next().unwrap_or_default();
-        Ok(Outcome { label: given.label, event, verdict, took })
+        Ok(Outcome { label: input.label, event, verdict, took })
     }
 
-    /// Its own time, or a minute after the one before; time never goes back.
+    /// Returns the event's timestamp, or one minute after the previous event if it has none. The
+    /// result never precedes the previous event.
     fn time_of(&self, event: &HealthEvent) -> LogTime {
-        let own = event.timestamp.and_then(|time| {
+        let timestamp_time = event.timestamp.and_then(|time| {
             let seconds = u64::try_from(time.seconds).ok()?;
             let millis = u64::try_from(time.nanos).ok()? / 1_000_000;
             Some(LogTime::from_ms(seconds.saturating_mul(1_000).saturating_add(millis)))
         });
-        let next = self.now.map(|now| now.plus_ms(APART_MS));
+        let next = self.now.map(|now| now.plus_ms(EVENT_SPACING_MS));
         let earliest = self.now.unwrap_or_default();
-        own.or(next).unwrap_or(LogTime::from_ms(FIRST_MS)).max(earliest)
+        timestamp_time.or(next).unwrap_or(LogTime::from_ms(FIRST_MS)).max(earliest)
     }
 }
 
@@ -134,14 +136,13 @@ mod tests {
     fn results(policy: &str, events: &[String]) -> Vec<String> {
         let policy = Policy::compile(policy, 0).unwrap();
         let mut node = Node::default();
-        let given = read(events).unwrap();
-        let outcomes = given.into_iter().map(|one| node.report(&policy, one, &Clock::system()));
+        let input = read(events).unwrap();
+        let outcomes = input.into_iter().map(|one| node.report(&policy, one, &Clock::system()));
         outcomes.map(|outcome| outcome.unwrap().rule().to_owned()).collect()
     }
 
-    /// Without it a rule over a window could only be tried on machines that break.
     #[test]
-    fn events_in_a_row_are_a_history() {
+    fn consecutive_events_form_history_for_window_rules() {
         let policy = "version: v1\nrules:\n  - {name: third, condition: 'history.count(\"xid:63\", \"10m\") > 2', result: unhealthy}\n";
         let plain = format!("{XID}}}");
         assert_eq!(
@@ -159,10 +160,9 @@ mod tests {
         assert_eq!(results(policy, &twice), ["", "", ""], "the same event counts once");
     }
 
-    /// Without it a mistyped event would be tried as an empty one.
     #[test]
-    fn what_is_no_event_is_refused() {
-        for (text, said) in [
+    fn invalid_event_json_is_a_usage_error() {
+        for (text, expected) in [
             ("{", "--event: not a health event"),
             (r#"{"evnt": 1}"#, "--event, event 0"),
             (r#"[{}, {"metrics": {"xid_code": 79}}]"#, "--event, event 1"),
@@ -172,7 +172,7 @@ mod tests {
         ] {
             let refused = read(&[text.to_owned()]).unwrap_err();
             assert_eq!(refused.kind().exit_code(), 2);
-            assert!(refused.to_string().contains(said), "{text}: {refused}");
+            assert!(refused.to_string().contains(expected), "{text}: {refused}");
         }
     }
 }

@@ -1,11 +1,11 @@
-//! `navarch policy`: health policies, offline.
+//! `navarch policy`: validates and tests health policies offline.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
 //! | `mod` | the commands |
-//! | `events` | events as they are given, and when each came |
-//! | `samples` | an event of every kind, for who gives none |
-//! | `outcome` | what a policy made of an event, and how it is told |
+//! | `events` | parsing of input events and assignment of their times |
+//! | `samples` | default sample events of every kind |
+//! | `outcome` | the result of evaluating an event, and its output |
 
 mod events;
 mod outcome;
@@ -20,7 +20,7 @@ use navarch_host::Clock;
 use serde_json::json;
 
 use self::{
-    events::{Given, Node},
+    events::{Node, PolicyInput},
     outcome::Outcome,
 };
 use super::{
@@ -32,16 +32,16 @@ use super::{
 /// `navarch policy ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
-    /// Check a health policy alone, offline
+    /// Validate a health policy offline
     Validate(FileArguments),
-    /// Show which rule decides on an event, and what that costs, offline
+    /// Show which rule matches each event and how long evaluation takes, offline
     Test(TestArguments),
 }
 
-/// Which policy.
+/// Selects a health policy file.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct FileArguments {
-    /// The policy file; without it the built-in policy
+    /// Path to the policy file; if omitted, the built-in policy is used
     #[arg(short, long = "file", value_name = "FILE")]
     file: Option<PathBuf>,
 }
@@ -51,9 +51,9 @@ pub(crate) struct FileArguments {
 pub(crate) struct TestArguments {
     #[command(flatten)]
     policy: FileArguments,
-    /// A health event as JSON, a list of them, or @FILE that holds either. Given several times they are one node's
-    /// history: each comes at its own timestamp, or a minute after the one before. Without any: samples of every kind,
-    /// each of a node of its own
+    /// A health event as JSON, a JSON list of events, or @FILE containing either. Multiple events
+    /// form one node's history: each occurs at its timestamp, or one minute after the previous
+    /// event. If omitted, a sample event of every kind is tested, each on a separate node
     #[arg(long = "event", value_name = "JSON")]
     events: Vec<String>,
 }
@@ -68,40 +68,40 @@ impl PolicyCommand {
 }
 
 impl FileArguments {
-    /// The policy, and what it is called.
+    /// Loads the selected policy and returns it with its display name.
     pub(crate) fn load(&self) -> Result<(Policy, String), Failure> {
         load(self.file.as_deref())
     }
 }
 
-/// A file's policy, or the built-in one; and its name.
+/// Loads the policy in `file`, or the built-in policy, and returns it with its display name.
 fn load(file: Option<&Path>) -> Result<(Policy, String), Failure> {
     let (name, yaml) = match file {
         None => ("the built-in policy".to_owned(), String::new()),
         Some(path) => {
             let name = path.display().to_string();
-            let yaml = read_policy(path).map_err(Failure::wrong_file)?;
+            let yaml = read_policy(path).map_err(Failure::invalid_file)?;
             if yaml.is_empty() {
                 let wrong = Failure::usage(format!("{name} is empty"));
-                return Err(wrong.help("leave -f out for the built-in policy"));
+                return Err(wrong.help("omit -f to use the built-in policy"));
             }
             (name, yaml)
         }
     };
-    let policy = Policy::compile_file(&name, &yaml, 0).map_err(Failure::wrong_file)?;
+    let policy = Policy::compile_file(&name, &yaml, 0).map_err(Failure::invalid_file)?;
     Ok((policy, name))
 }
 
 fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let (policy, name) = arguments.load()?;
-    let (rules, most_us) = (policy.rule_names().count(), policy.most_us());
+    let (rules, max_cost_us) = (policy.rule_names().count(), policy.max_cost_us());
     let shadow: Vec<&str> = policy.shadow_rules().collect();
     let on_trial = match shadow.len() {
         0 => String::new(),
-        count => format!(" ({count} on trial)"),
+        count => format!(" ({count} in shadow mode)"),
     };
     let text = format!(
-        "{name} is valid: {rules} rules{on_trial}, at most {most_us} us for the worst event"
+        "{name} is valid: {rules} rules{on_trial}, at most {max_cost_us} us for the worst event"
     );
     let value = json!({
         "file": name,
@@ -109,7 +109,7 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
         "name": policy.name(),
         "rules": policy.rule_names().collect::<Vec<_>>(),
         "shadow_rules": shadow,
-        "most_us": most_us,
+        "most_us": max_cost_us,
         "looks_at_history": policy.looks_back(),
     });
     invocation.printer.result(&text, &name, &value)
@@ -132,7 +132,7 @@ fn test(arguments: &TestArguments, invocation: &mut Invocation) -> Result<(), Fa
         Format::Table | Format::Wide => {
             let table = outcome::table(&outcomes, printer.screen());
             printer.line(&table)?;
-            message(&format!("{name}: at most {} us for the worst event", policy.most_us()));
+            message(&format!("{name}: at most {} us for the worst event", policy.max_cost_us()));
         }
     }
     for failure in outcomes.iter().flat_map(Outcome::failures) {
@@ -143,10 +143,10 @@ fn test(arguments: &TestArguments, invocation: &mut Invocation) -> Result<(), Fa
 
 fn outcomes(policy: &Policy, events: &[String], clock: &Clock) -> Result<Vec<Outcome>, Failure> {
     if events.is_empty() {
-        let samples = samples::all().into_iter().map(Given::sample);
-        return samples.map(|given| Node::default().report(policy, given, clock)).collect();
+        let samples = samples::all().into_iter().map(PolicyInput::sample);
+        return samples.map(|input| Node::default().report(policy, input, clock)).collect();
     }
     let mut node = Node::default();
-    let given = events::read(events)?;
-    given.into_iter().map(|given| node.report(policy, given, clock)).collect()
+    let input = events::read(events)?;
+    input.into_iter().map(|input| node.report(policy, input, clock)).collect()
 }

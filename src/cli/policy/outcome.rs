@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     choices::short,
     failure::Failure,
-    output::{Cell, Column, Screen, Tone, message_value, render},
+    output::{Cell, CellStyle, Column, Screen, message_value, render},
 };
 
 const COLUMNS: [Column; 7] = [
@@ -16,28 +16,29 @@ const COLUMNS: [Column; 7] = [
     Column::always("GPU"),
     Column::always("Rule"),
     Column::always("Result"),
-    Column::always("On trial"),
+    Column::always("Shadow"),
     Column::always("Time"),
 ];
 
-/// What a policy made of one event.
+/// The result of evaluating one event against a policy.
 #[derive(Clone, Debug)]
 pub(super) struct Outcome {
     pub(super) label: &'static str,
     pub(super) event: HealthEvent,
     pub(super) verdict: Verdict,
-    /// The mean of many evaluations.
+    /// Mean evaluation time.
     pub(super) took: Duration,
 }
 
 impl Outcome {
-    /// The rule that decided, be it for healthy; empty: none did.
+    /// Returns the name of the deciding rule, even if its result is healthy. Empty if no rule
+    /// matched.
     pub(super) fn rule(&self) -> &str {
         let result = self.verdict.policy_result.as_ref();
         result.and_then(|result| result.details.get("rule")).map_or("", String::as_str)
     }
 
-    /// Rules that could not be evaluated.
+    /// Returns the rules that could not be evaluated.
     pub(super) fn failures(&self) -> &[RuleFailure] {
         &self.verdict.failures
     }
@@ -46,7 +47,7 @@ impl Outcome {
         (self.took.as_secs_f64() * 1e9).round() / 1e3
     }
 
-    /// For programs.
+    /// Returns the outcome as JSON.
     pub(super) fn value(&self) -> Result<Value, Failure> {
         let shadowed = self
             .verdict
@@ -95,16 +96,16 @@ impl Outcome {
 }
 
 fn result(status: HealthStatus) -> Cell {
-    let tone = match status {
-        HealthStatus::Healthy => Tone::Good,
-        HealthStatus::Degraded => Tone::Doubtful,
-        HealthStatus::Unhealthy => Tone::Bad,
-        HealthStatus::Unknown => Tone::Plain,
+    let style = match status {
+        HealthStatus::Healthy => CellStyle::Good,
+        HealthStatus::Degraded => CellStyle::Warning,
+        HealthStatus::Unhealthy => CellStyle::Bad,
+        HealthStatus::Unknown => CellStyle::Plain,
     };
-    Cell::toned(status_word(status), tone)
+    Cell::styled(status_word(status), style)
 }
 
-/// All of them.
+/// Renders the outcomes as a table.
 pub(super) fn table(outcomes: &[Outcome], screen: Screen) -> String {
     let rows: Vec<Vec<Cell>> = outcomes.iter().map(Outcome::cells).collect();
     render(&COLUMNS, &rows, true, screen)

@@ -1,6 +1,6 @@
 use navarch_proto::api::{HealthEvent, HealthEventType as Type, HealthWatchSystem as System};
 
-/// What it is, its type, the watch that saw it, its figures.
+/// A sample event's label, type, reporting subsystem and metrics.
 type Row = (&'static str, Type, System, &'static [(&'static str, &'static str)]);
 
 const ROWS: [Row; 16] = [
@@ -22,7 +22,7 @@ const ROWS: [Row; 16] = [
     ("a double-bit error", Type::EccDbe, System::Mem, &[]),
 ];
 
-/// An event of every kind, with what it is.
+/// Returns sample events of every kind, each with its label.
 pub(crate) fn all() -> Vec<(&'static str, HealthEvent)> {
     let event = |(label, kind, system, metrics): Row| {
         let event = HealthEvent {
@@ -44,9 +44,8 @@ pub(crate) fn all() -> Vec<(&'static str, HealthEvent)> {
 mod tests {
     use super::*;
 
-    /// Without it a kind of event could be left out of what people try their policies on.
     #[test]
-    fn there_is_one_of_every_kind() {
+    fn samples_cover_every_health_event_type() {
         for number in 1..=9 {
             let kind = Type::try_from(number).unwrap();
             assert!(all().iter().any(|(_, event)| event.event_type() == kind), "{kind:?}");

@@ -1,6 +1,6 @@
 use navarch_proto::api::BreakerInfo;
 
-use crate::output::{Cell, Column, Record, Tone, age};
+use crate::output::{Cell, CellStyle, Column, Record, age};
 
 impl Record for BreakerInfo {
     const MESSAGE: &'static str = "navarch.BreakerInfo";
@@ -16,7 +16,7 @@ impl Record for BreakerInfo {
         Column::always("Reason"),
     ];
 
-    /// As it is named on the command line.
+    /// Returns `SCOPE/NAME`, or only the scope for the fleet breaker.
     fn name(&self) -> String {
         match self.name.as_str() {
             "" => self.scope.clone(),
@@ -26,9 +26,9 @@ impl Record for BreakerInfo {
 
     fn cells(&self, now_ms: u64) -> Vec<Cell> {
         let state = match self.open {
-            true => Cell::toned("open", Tone::Bad),
-            false if self.r#override.is_empty() => Cell::toned("closed", Tone::Good),
-            false => Cell::toned("closed", Tone::Doubtful),
+            true => Cell::styled("open", CellStyle::Bad),
+            false if self.r#override.is_empty() => Cell::styled("closed", CellStyle::Good),
+            false => Cell::styled("closed", CellStyle::Warning),
         };
         let forced = match self.r#override.as_str() {
             "" => "-".to_owned(),
@@ -54,9 +54,8 @@ impl Record for BreakerInfo {
 mod tests {
     use super::*;
 
-    /// Without it a breaker that an operator forced closed would look like one that is well.
     #[test]
-    fn an_override_is_shown_with_its_time() {
+    fn breaker_row_shows_override_with_remaining_time_and_reason() {
         let breaker = BreakerInfo {
             scope: "pool".to_owned(),
             name: "a".to_owned(),

@@ -7,7 +7,7 @@ impl Record for CostInfo {
     const COLUMNS: &'static [Column] = &[
         Column::always("Name"),
         Column::always("Spent"),
-        Column::always("An hour"),
+        Column::always("Cost per hour"),
         Column::always("Machines"),
     ];
 
@@ -25,14 +25,14 @@ impl Record for CostInfo {
     }
 }
 
-/// `$1,234.50`
+/// Formats an amount in dollars, such as `$1,234.50`.
 pub(crate) fn dollars(amount: f64) -> String {
     let text = format!("{amount:.2}");
     let (whole, cents) = text.split_once('.').unwrap_or((&text, "00"));
     let digits = whole.len();
     let mut grouped = String::new();
-    for (place, digit) in whole.chars().enumerate() {
-        if place > 0 && (digits - place).is_multiple_of(3) {
+    for (index, digit) in whole.chars().enumerate() {
+        if index > 0 && (digits - index).is_multiple_of(3) {
             grouped.push(',');
         }
         grouped.push(digit);
@@ -44,9 +44,8 @@ pub(crate) fn dollars(amount: f64) -> String {
 mod tests {
     use super::*;
 
-    /// Without it a million would be read as a hundred thousand.
     #[test]
-    fn thousands_are_apart() {
+    fn dollar_amounts_have_thousands_separators() {
         for (amount, text) in [
             (0.0, "$0.00"),
             (999.995, "$1,000.00"),

@@ -38,7 +38,7 @@ impl Record for FleetEvent {
     }
 }
 
-/// A field before and after, like `target: 4 -> 5`.
+/// Formats a field change, such as `target: 4 -> 5`.
 fn change(change: &FieldChange) -> String {
     format!("{}: {} -> {}", change.field, change.before, change.after)
 }

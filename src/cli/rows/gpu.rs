@@ -7,8 +7,8 @@ impl Record for GivenUpGpuInfo {
     const COLUMNS: &'static [Column] = &[
         Column::always("UUID"),
         Column::always("Instance"),
-        Column::always("Given up"),
-        Column::always("Refused for"),
+        Column::always("Quarantined"),
+        Column::always("Expires in"),
         Column::always("Reason"),
     ];
 

@@ -13,7 +13,7 @@ impl Record for GpuIncident {
         Column::always("Count"),
         Column::always("Node"),
         Column::always("Kind"),
-        Column::always("What"),
+        Column::always("Description"),
     ];
 
     fn name(&self) -> String {

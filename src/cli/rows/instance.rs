@@ -3,7 +3,7 @@ use navarch_proto::api::{InstanceInfo, InstanceState};
 use super::labels;
 use crate::{
     choices::short,
-    output::{Cell, Column, Record, Tone, age},
+    output::{Cell, CellStyle, Column, Record, age},
 };
 
 impl Record for InstanceInfo {
@@ -20,7 +20,7 @@ impl Record for InstanceInfo {
         Column::always("Created"),
         Column::wide("Ready"),
         Column::wide("Terminated"),
-        Column::wide("Provider's id"),
+        Column::wide("Provider ID"),
         Column::wide("Price/h"),
         Column::wide("Labels"),
         Column::wide("Message"),
@@ -52,15 +52,15 @@ impl Record for InstanceInfo {
 }
 
 fn state(state: InstanceState) -> Cell {
-    let tone = match state {
-        InstanceState::Running => Tone::Good,
+    let style = match state {
+        InstanceState::Running => CellStyle::Good,
         InstanceState::Provisioning
         | InstanceState::PendingRegistration
-        | InstanceState::Terminating => Tone::Doubtful,
-        InstanceState::Failed => Tone::Bad,
-        InstanceState::Terminated | InstanceState::Unknown => Tone::Plain,
+        | InstanceState::Terminating => CellStyle::Warning,
+        InstanceState::Failed => CellStyle::Bad,
+        InstanceState::Terminated | InstanceState::Unknown => CellStyle::Plain,
     };
-    Cell::toned(short(state.as_str_name(), "INSTANCE_STATE"), tone)
+    Cell::styled(short(state.as_str_name(), "INSTANCE_STATE"), style)
 }
 
 fn price(dollars: f64) -> String {

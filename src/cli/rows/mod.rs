@@ -1,4 +1,4 @@
-//! How each kind of record looks in a table: one file a kind.
+//! Table columns and cells, with one file per record type.
 
 mod breaker;
 mod cost;
@@ -15,7 +15,7 @@ mod token;
 
 pub(super) use cost::dollars;
 
-/// Labels as `k=v,k=v`, ordered by name.
+/// Formats labels as `k=v,k=v`, sorted by name.
 fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
     let mut pairs: Vec<_> = labels.into_iter().collect();
     pairs.sort();

@@ -3,7 +3,7 @@ use navarch_proto::api::{DecidingEvent, GpuInfo, HealthStatus, NodeInfo, NodeSta
 use super::labels;
 use crate::{
     choices::short,
-    output::{Cell, Column, Record, Tone, age},
+    output::{Cell, CellStyle, Column, Record, age},
 };
 
 impl Record for NodeInfo {
@@ -91,32 +91,33 @@ fn status(node: &NodeInfo) -> Cell {
         false if node.spare && node.status() == NodeStatus::Cordoned => return "spare".into(),
         false => short(node.status().as_str_name(), "NODE_STATUS"),
     };
-    let tone = match node.status() {
-        NodeStatus::Active => Tone::Good,
-        NodeStatus::Cordoned | NodeStatus::Draining => Tone::Doubtful,
-        NodeStatus::Unhealthy => Tone::Bad,
-        NodeStatus::Terminated | NodeStatus::Unknown => Tone::Plain,
+    let style = match node.status() {
+        NodeStatus::Active => CellStyle::Good,
+        NodeStatus::Cordoned | NodeStatus::Draining => CellStyle::Warning,
+        NodeStatus::Unhealthy => CellStyle::Bad,
+        NodeStatus::Terminated | NodeStatus::Unknown => CellStyle::Plain,
     };
     if node.lost {
-        return Cell::toned(format!("{name} (lost)"), tone);
+        return Cell::styled(format!("{name} (lost)"), style);
     }
     if node.status() == NodeStatus::Active && !node.cordoned_in_scheduler.is_empty() {
-        return Cell::toned(format!("{name} (cordoned in scheduler)"), Tone::Doubtful);
+        return Cell::styled(format!("{name} (cordoned in scheduler)"), CellStyle::Warning);
     }
-    Cell::toned(name, tone)
+    Cell::styled(name, style)
 }
 
 fn health(status: HealthStatus) -> Cell {
-    let tone = match status {
-        HealthStatus::Healthy => Tone::Good,
-        HealthStatus::Degraded => Tone::Doubtful,
-        HealthStatus::Unhealthy => Tone::Bad,
-        HealthStatus::Unknown => Tone::Plain,
+    let style = match status {
+        HealthStatus::Healthy => CellStyle::Good,
+        HealthStatus::Degraded => CellStyle::Warning,
+        HealthStatus::Unhealthy => CellStyle::Bad,
+        HealthStatus::Unknown => CellStyle::Plain,
     };
-    Cell::toned(short(status.as_str_name(), "HEALTH_STATUS"), tone)
+    Cell::styled(short(status.as_str_name(), "HEALTH_STATUS"), style)
 }
 
-/// `xid 79 of GPU 3 (GPU-1), reported 2026-01-01T00:00:00Z: fallen off the bus`
+/// Formats the event that decided a node's health, such as `xid 79 of GPU 3 (GPU-1), reported
+/// 2026-01-01T00:00:00Z: fallen off the bus`.
 fn event_line(event: &DecidingEvent) -> String {
     let kind = short(event.event_type().as_str_name(), "HEALTH_EVENT_TYPE");
     let code = if event.code > 0 { format!(" {}", event.code) } else { String::new() };

@@ -3,7 +3,7 @@ use navarch_proto::api::{CommandInfo, CommandState};
 use super::labels;
 use crate::{
     choices::short,
-    output::{Cell, Column, Record, Tone, age},
+    output::{Cell, CellStyle, Column, Record, age},
 };
 
 impl Record for CommandInfo {
@@ -42,11 +42,11 @@ impl Record for CommandInfo {
 }
 
 fn state(state: CommandState) -> Cell {
-    let tone = match state {
-        CommandState::Succeeded => Tone::Good,
-        CommandState::Queued | CommandState::Delivered => Tone::Doubtful,
-        CommandState::Failed | CommandState::Expired => Tone::Bad,
-        CommandState::Unknown => Tone::Plain,
+    let style = match state {
+        CommandState::Succeeded => CellStyle::Good,
+        CommandState::Queued | CommandState::Delivered => CellStyle::Warning,
+        CommandState::Failed | CommandState::Expired => CellStyle::Bad,
+        CommandState::Unknown => CellStyle::Plain,
     };
-    Cell::toned(short(state.as_str_name(), "COMMAND_STATE"), tone)
+    Cell::styled(short(state.as_str_name(), "COMMAND_STATE"), style)
 }

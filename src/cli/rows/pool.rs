@@ -1,6 +1,6 @@
 use navarch_proto::api::PoolInfo;
 
-use crate::output::{Cell, Column, Record, Tone, age};
+use crate::output::{Cell, CellStyle, Column, Record, age};
 
 impl Record for PoolInfo {
     const MESSAGE: &'static str = "navarch.PoolInfo";
@@ -33,18 +33,18 @@ impl Record for PoolInfo {
         vec![
             self.name.as_str().into(),
             self.target.to_string().into(),
-            toned(
+            styled(
                 self.size,
                 self.size == self.target + self.spares.map_or(0, |spares| spares.wanted),
             ),
-            toned(self.running, self.running >= self.target),
-            toned(self.healthy_nodes, self.healthy_nodes >= self.target),
+            styled(self.running, self.running >= self.target),
+            styled(self.healthy_nodes, self.healthy_nodes >= self.target),
             self.min_nodes.to_string().into(),
             self.max_nodes.to_string().into(),
             self.provisioning.to_string().into(),
             self.pending_registration.to_string().into(),
             self.terminating.to_string().into(),
-            toned(self.failed, self.failed == 0),
+            styled(self.failed, self.failed == 0),
             self.occupancy.to_string().into(),
             self.instance_type.as_str().into(),
             self.providers.join(",").into(),
@@ -56,7 +56,8 @@ impl Record for PoolInfo {
     }
 }
 
-/// How long scaling waits; up and down apart where they differ.
+/// Formats the remaining scaling cooldown, with separate scale-up and scale-down values if they
+/// differ.
 fn cooldown(pool: &PoolInfo, now_ms: u64) -> String {
     if pool.scale_up_after == pool.scale_down_after {
         return age::ahead(pool.cooldown_until.as_ref(), now_ms);
@@ -68,33 +69,33 @@ fn cooldown(pool: &PoolInfo, now_ms: u64) -> String {
     }
 }
 
-/// Why nothing is done, else why the target is what it is.
+/// Returns the Note cell: the reason the pool is blocked, or else the reason for its target.
 fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     if pool.retiring {
         let held = if pool.paused { " (paused)" } else { "" };
         let text = format!("being removed, {} machines left{held}", pool.occupancy);
-        return Cell::toned(text, Tone::Doubtful);
+        return Cell::styled(text, CellStyle::Warning);
     }
     if pool.paused {
         let until = pool.paused_until.as_ref();
         let left = until.map(|_| format!(", for another {}", age::ahead(until, now_ms)));
         let text = format!("paused by an operator{}", left.unwrap_or_default());
-        return Cell::toned(text, Tone::Doubtful);
+        return Cell::styled(text, CellStyle::Warning);
     }
     if !pool.held_reason.is_empty() {
-        return Cell::toned(format!("held: {}", pool.held_reason), Tone::Bad);
+        return Cell::styled(format!("held: {}", pool.held_reason), CellStyle::Bad);
     }
     if !pool.replacement_held.is_empty() {
         let text = format!("replacement held: {}", pool.replacement_held);
-        return Cell::toned(text, Tone::Doubtful);
+        return Cell::styled(text, CellStyle::Warning);
     }
     if !pool.scale_down_held.is_empty() {
-        let text = format!("nothing is given back: {}", pool.scale_down_held);
-        return Cell::toned(text, Tone::Doubtful);
+        let text = format!("scale-down held: {}", pool.scale_down_held);
+        return Cell::styled(text, CellStyle::Warning);
     }
     if pool.drifted > 0 {
         let text = format!("{}; {} drifted from the configuration", pool.reason, pool.drifted);
-        return Cell::toned(text, Tone::Doubtful);
+        return Cell::styled(text, CellStyle::Warning);
     }
     match pool.spares.filter(|spares| spares.wanted > 0) {
         Some(spares) => {
@@ -104,18 +105,17 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     }
 }
 
-fn toned(count: u32, good: bool) -> Cell {
-    let tone = if good { Tone::Plain } else { Tone::Doubtful };
-    Cell::toned(count.to_string(), tone)
+fn styled(count: u32, good: bool) -> Cell {
+    let style = if good { CellStyle::Plain } else { CellStyle::Warning };
+    Cell::styled(count.to_string(), style)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Without it a pool that may grow and not yet shrink would look as if it might do neither, or both.
     #[test]
-    fn cooldowns_are_shown_apart_where_they_differ() {
+    fn scale_up_and_scale_down_cooldowns_are_shown_separately_if_different() {
         let at = |seconds: i64| Some(prost_types::Timestamp { seconds, nanos: 0 });
         for (up, down, expected) in [
             (at(60), at(60), "60s"),
@@ -133,9 +133,8 @@ mod tests {
         }
     }
 
-    /// Without it `pool list` and `status` would show a pool on its way out as one that somebody scaled to nothing.
     #[test]
-    fn a_removal_comes_before_everything_else() {
+    fn pool_note_shows_removal_before_other_states() {
         let pool = PoolInfo {
             retiring: true,
             paused: true,

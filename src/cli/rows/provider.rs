@@ -1,6 +1,6 @@
 use navarch_proto::api::{InstanceTypeInfo, ProviderCheck};
 
-use crate::output::{Cell, Column, Record, Tone};
+use crate::output::{Cell, CellStyle, Column, Record};
 
 impl Record for InstanceTypeInfo {
     const MESSAGE: &'static str = "navarch.InstanceTypeInfo";
@@ -25,8 +25,8 @@ impl Record for InstanceTypeInfo {
             "-".to_owned()
         };
         let available = match self.available {
-            true => Cell::toned("yes", Tone::Good),
-            false => Cell::toned("no", Tone::Doubtful),
+            true => Cell::styled("yes", CellStyle::Good),
+            false => Cell::styled("no", CellStyle::Warning),
         };
         vec![
             self.name.as_str().into(),
@@ -43,7 +43,7 @@ impl Record for InstanceTypeInfo {
 impl Record for ProviderCheck {
     const MESSAGE: &'static str = "navarch.ProviderCheck";
     const COLUMNS: &'static [Column] =
-        &[Column::always("Check"), Column::always("Result"), Column::always("Answer")];
+        &[Column::always("Check"), Column::always("Result"), Column::always("Details")];
 
     fn name(&self) -> String {
         self.topic.clone()
@@ -51,8 +51,8 @@ impl Record for ProviderCheck {
 
     fn cells(&self, _: u64) -> Vec<Cell> {
         let result = match self.passed {
-            true => Cell::toned("passed", Tone::Good),
-            false => Cell::toned("failed", Tone::Bad),
+            true => Cell::styled("passed", CellStyle::Good),
+            false => Cell::styled("failed", CellStyle::Bad),
         };
         vec![self.topic.as_str().into(), result, self.text.as_str().into()]
     }

@@ -1,7 +1,7 @@
 use navarch_api::redundancy::{ReplicaState, has_progress, known_lag, never_answered};
 use navarch_proto::api::ReplicaInfo;
 
-use crate::output::{Cell, Column, Record, Tone, age};
+use crate::output::{Cell, CellStyle, Column, Record, age};
 
 impl Record for ReplicaInfo {
     const MESSAGE: &'static str = "navarch.ReplicaInfo";
@@ -9,7 +9,7 @@ impl Record for ReplicaInfo {
         Column::always("ID"),
         Column::always("Name"),
         Column::always("Address"),
-        Column::wide("Clients at"),
+        Column::wide("Client address"),
         Column::always("Role"),
         Column::always("Voter"),
         Column::always("Term"),
@@ -44,16 +44,17 @@ impl Record for ReplicaInfo {
     }
 }
 
-/// The role comes from the membership, which does not say whether the replica runs.
+/// Formats the replica's role with its liveness, because the role alone does not show whether the
+/// replica is running.
 fn role(replica: &ReplicaInfo) -> Cell {
-    let (note, tone) = match ReplicaState::of(replica) {
-        ReplicaState::Live if replica.role == "leader" => ("", Tone::Good),
-        ReplicaState::Live => ("", Tone::Plain),
-        ReplicaState::Behind => (" (behind)", Tone::Doubtful),
-        ReplicaState::Unreachable => (" (unreachable)", Tone::Bad),
-        ReplicaState::Unknown => (" (state unknown)", Tone::Doubtful),
+    let (note, style) = match ReplicaState::of(replica) {
+        ReplicaState::Live if replica.role == "leader" => ("", CellStyle::Good),
+        ReplicaState::Live => ("", CellStyle::Plain),
+        ReplicaState::Behind => (" (behind)", CellStyle::Warning),
+        ReplicaState::Unreachable => (" (unreachable)", CellStyle::Bad),
+        ReplicaState::Unknown => (" (state unknown)", CellStyle::Warning),
     };
-    Cell::toned(format!("{}{note}", replica.role), tone)
+    Cell::styled(format!("{}{note}", replica.role), style)
 }
 
 fn free_disk(replica: &ReplicaInfo) -> String {
@@ -61,9 +62,10 @@ fn free_disk(replica: &ReplicaInfo) -> String {
     if size == 0 { String::new() } else { format!("{free} of {size} GiB") }
 }
 
-/// Contacts are a heartbeat apart, so that milliseconds say more than an age.
+/// Formats the time since the last contact. Short times are shown in milliseconds, because Raft
+/// heartbeats are frequent.
 fn last_contact(replica: &ReplicaInfo) -> String {
     let Some(ms) = replica.last_contact_ms else { return String::new() };
     let bound = if never_answered(replica) { "over " } else { "" };
-    if ms < 10_000 { format!("{bound}{ms}ms") } else { format!("{bound}{}", age::humanise(ms)) }
+    if ms < 10_000 { format!("{bound}{ms}ms") } else { format!("{bound}{}", age::humanize(ms)) }
 }

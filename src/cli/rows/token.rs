@@ -11,7 +11,7 @@ impl Record for TokenInfo {
         Column::always("Pools"),
         Column::always("Created"),
         Column::always("By"),
-        Column::always("Ends in"),
+        Column::always("Expires in"),
         Column::wide("ID"),
         Column::wide("Nodes"),
         Column::wide("Uses left"),

@@ -10,7 +10,8 @@ use crate::{
     output::{Cell, Column, Format, message, render},
 };
 
-/// `navarch sim run --compare`: one run for each strategy and rate, as many at once as there are cores.
+/// Implements `navarch sim run --compare`: one run per strategy and failure rate, with one
+/// concurrent run per core.
 pub(super) async fn run(
     scenario: &Scenario,
     report: Option<PathBuf>,
@@ -20,8 +21,7 @@ pub(super) async fn run(
     if variants.is_empty() {
         let message =
             format!("{} has no `jobs` and `failures` to compare strategies by", scenario.name);
-        return Err(Failure::usage(message)
-            .help("`navarch sim show a-month` prints a scenario that has them"));
+        return Err(Failure::usage(message).help("run `navarch sim show a-month` for an example"));
     }
     let spawner = Arc::clone(&invocation.spawner);
     let runs: Vec<_> =
@@ -46,7 +46,7 @@ pub(super) async fn run(
                 broken.claim, broken.evidence
             )));
         }
-        message(&format!("played {} of {}: {name}", rows.len() + 1, variants.len()));
+        message(&format!("finished {} of {}: {name}", rows.len() + 1, variants.len()));
         values.push(json!({ "strategy": variant.strategy, "per_1000_node_days": variant.rate, "jobs": full.jobs }));
         rows.push((name, full.jobs.unwrap_or_default()));
     }
@@ -60,7 +60,7 @@ pub(super) async fn run(
     invocation.printer.line(&table(rows, invocation))
 }
 
-/// GPU-hours by cause, a row for each run.
+/// Renders the GPU-hours lost by cause, with one row per run.
 pub(super) fn table(
     runs: impl IntoIterator<Item = (String, Losses)>,
     invocation: &Invocation,
@@ -70,7 +70,7 @@ pub(super) fn table(
         Column::always("FAILURES"),
         Column::always("DETECTION"),
         Column::always("DECISION"),
-        Column::always("BUY/REPAIR"),
+        Column::always("LAUNCH/REPAIR"),
         Column::always("BOOT"),
         Column::always("RESTART"),
         Column::always("CHECKPOINT"),

@@ -14,46 +14,45 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     agent::agent_token,
-    dev::Throwaway,
+    dev::TemporaryGroup,
     duration::{self, millis},
     failure::Failure,
     invocation::Invocation,
     output::message,
 };
 
-/// The part of `navarch sim run` that is about live mode.
+/// The live-mode flags of `navarch sim run`.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Live mode")]
 pub(super) struct LiveArguments {
-    /// Play in real time with real replicas and real calls: with a group that is started for it and ends with it, or
-    /// with the one that --server names
+    /// Run in real time against real replicas, using a temporary group or the group set by --server
     #[arg(long)]
     pub(super) live: bool,
-    /// Refuse longer scenarios
+    /// Reject scenarios that are longer than this
     #[arg(long, requires = "live", value_name = "DURATION", default_value = "30m")]
     #[arg(value_parser = duration::parse_positive)]
     longest: Duration,
-    /// Replace the configuration of the group that --server names; machines that are not simulated are never touched
+    /// Overwrite the configuration of the group set by --server; real machines are never affected
     #[arg(long, requires = "live")]
     force: bool,
-    /// This machine's host name or address, under which the replicas reach the simulated providers
+    /// Host name or address at which the replicas can reach the simulated providers on this machine
     #[arg(long, requires = "live", value_name = "HOST", default_value = "127.0.0.1")]
     cloud_host: String,
-    /// Keep the ledgers of the simulated providers, and the files of a group that is started, in this new folder; of
-    /// several scenarios each in one of its own there
+    /// New directory in which to keep the simulated providers' ledgers and the temporary group's
+    /// files; with several scenarios, each gets a subdirectory
     #[arg(long, requires = "live", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
 }
 
 impl LiveArguments {
-    /// Refuses what is better not begun.
+    /// Rejects scenarios that live mode does not support or that exceed `--longest`.
     pub(super) fn check(&self, scenario: &Scenario) -> Result<(), Failure> {
         if scenario.has_jobs() {
             return Err(Failure::usage(format!(
-                "{} has `jobs`, which live mode cannot play",
+                "{} has `jobs`, which live mode does not support",
                 scenario.name
             ))
-            .help("leave --live out"));
+            .help("omit --live"));
         }
         let longest_ms = millis(self.longest);
         if scenario.duration_ms <= longest_ms {
@@ -64,12 +63,11 @@ impl LiveArguments {
         let message = format!(
             "{name} takes {duration} in real time, and --longest allows {longest} of live mode"
         );
-        Err(Failure::usage(message).help(format!(
-            "leave --live out to play it without waiting, or give --longest {duration}"
-        )))
+        Err(Failure::usage(message)
+            .help(format!("omit --live to run it in simulated time, or pass --longest {duration}")))
     }
 
-    /// Plays a scenario with its files in `folder`, or in a temporary one.
+    /// Runs a scenario live, keeping its files in `folder` or in a temporary directory.
     pub(super) async fn play(
         &self,
         scenario: &Scenario,
@@ -91,11 +89,11 @@ impl LiveArguments {
         if invocation.settings.server_given {
             return run(scenario, &options).await;
         }
-        let mut group = match Throwaway::start(files.path(), stop, invocation).await {
+        let mut group = match TemporaryGroup::start(files.path(), stop, invocation).await {
             Ok(group) => group,
             Err(failure) => {
                 if !stop.is_cancelled() {
-                    // The failure names the logs.
+                    // The error message refers to the log files, so they must be kept.
                     files.keep();
                 }
                 return Err(failure);
@@ -125,30 +123,32 @@ fn failure(name: &str, error: &SimError) -> Failure {
     let failure = Failure::refused(format!("{name}: {error}"));
     match error {
         SimError::HasFleet { .. } => failure.help(
-            "name a group without a fleet, or leave --server and NAVARCH_SERVER out: a group is then started for the \
-             scenario",
+            "use a group without a fleet, or omit --server and NAVARCH_SERVER to start a \
+             temporary group",
         ),
         SimError::HasConfiguration { .. } => failure.help(
-            "--force replaces that; without --server and NAVARCH_SERVER a group is started for the scenario",
+            "pass --force to overwrite the configuration, or omit --server and NAVARCH_SERVER to \
+             start a temporary group",
         ),
         _ => failure,
     }
 }
 
-/// Where the files of a run lie.
+/// The directory that contains a run's files.
 enum Files {
     Kept(PathBuf),
     Temporary(TempDir),
 }
 
 impl Files {
-    /// A temporary folder, or the one given, which must hold nothing: ledgers of another run would be gone on with.
+    /// Creates a temporary directory, or uses `folder`. `folder` must be empty, because existing
+    /// ledgers would be resumed.
     fn claim(folder: Option<PathBuf>) -> Result<Self, Failure> {
         let Some(folder) = folder else {
             let made = tempfile::Builder::new().prefix("navarch-sim-").tempdir();
             return made.map(Self::Temporary).map_err(|error| {
-                Failure::refused(format!("cannot make a temporary folder: {error}"))
-                    .help("give one with --data-dir")
+                Failure::refused(format!("cannot create a temporary directory: {error}"))
+                    .help("specify a directory with --data-dir")
             });
         };
         let failed = |error: std::io::Error| {
@@ -156,8 +156,8 @@ impl Files {
         };
         fs::create_dir_all(&folder).map_err(failed)?;
         if fs::read_dir(&folder).map_err(failed)?.next().is_some() {
-            let message = format!("--data-dir {}: the folder is not empty", folder.display());
-            return Err(Failure::usage(message).help("name another one, or remove what is there"));
+            let message = format!("--data-dir {}: the directory is not empty", folder.display());
+            return Err(Failure::usage(message).help("choose another directory, or empty this one"));
         }
         Ok(Self::Kept(folder))
     }
@@ -180,9 +180,8 @@ impl Files {
 mod tests {
     use super::*;
 
-    /// Without it a run could go on with the machines of another one.
     #[test]
-    fn a_folder_with_files_is_refused() {
+    fn live_run_rejects_non_empty_data_dir() {
         let folder = tempfile::tempdir().unwrap();
         let inner = folder.path().join("new");
         let files = Files::claim(Some(inner.clone())).unwrap();

@@ -20,32 +20,33 @@ use crate::{
 /// `navarch sim`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SimCommand {
-    /// Play scenarios and judge what they assert
+    /// Run scenarios and check their assertions
     Run(RunArguments),
-    /// List the scenarios that come with this program
+    /// List the built-in scenarios
     List,
-    /// Print a scenario that comes with this program, to start from
+    /// Print a built-in scenario for use as a template
     Show {
-        /// A name that `navarch sim list` prints
+        /// Scenario name, as shown by `navarch sim list`
         name: String,
     },
-    /// Check scenario files
+    /// Validate scenario files
     Validate(ValidateArguments),
 }
 
 /// `navarch sim run`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RunArguments {
-    /// Scenario files, or names that `navarch sim list` prints
+    /// Scenario files, or names of built-in scenarios (see `navarch sim list`)
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Draw everything random from this seed instead of the file's
+    /// Random seed; overrides the seed in the scenario file
     #[arg(long, value_name = "SEED")]
     seed: Option<u32>,
-    /// Write report.json and report.html into this folder; of several scenarios each into one of its own there
+    /// Directory for report.json and report.html; with several scenarios, each gets a subdirectory
     #[arg(long, value_name = "DIR")]
     report: Option<PathBuf>,
-    /// Play the same failures by hand, with replacement, with repairs first and with spares, and print the GPU-hours lost
+    /// Compare the GPU-hours lost to the same failures under manual handling, replacement, repair
+    /// first, and spares
     #[arg(long, conflicts_with = "live")]
     compare: bool,
     #[command(flatten)]
@@ -55,13 +56,13 @@ pub(crate) struct RunArguments {
 /// `navarch sim validate`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ValidateArguments {
-    /// Scenario files, or names that `navarch sim list` prints
+    /// Scenario files, or names of built-in scenarios (see `navarch sim list`)
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
 }
 
 impl SimCommand {
-    /// Whether it asks no replica anything.
+    /// Returns whether the command runs without contacting a replica.
     pub(crate) fn offline(&self) -> bool {
         match self {
             Self::Run(arguments) => !arguments.live.live,
@@ -85,7 +86,8 @@ impl SimCommand {
 
 impl RunArguments {
     async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        // All of them first: a mistake in the last must not cost the time of the others.
+        // All files are read first, so that an error in the last one is reported before any
+        // scenario runs.
         let scenarios = self.files.iter().map(|file| read(file)).collect::<Result<Vec<_>, _>>()?;
         let alone = scenarios.len() == 1;
         let stop = if self.live.live {
@@ -130,7 +132,7 @@ impl RunArguments {
         verdict(&runs)
     }
 
-    /// Live where there is something that stops it.
+    /// Runs one scenario: against a live group if `stop` is set, and otherwise in simulation.
     async fn play(
         &self,
         scenario: Scenario,
@@ -147,7 +149,7 @@ impl RunArguments {
     }
 }
 
-/// A failure where an assertion failed.
+/// Returns an error if any assertion failed.
 fn verdict(runs: &[FullRun]) -> Result<(), Failure> {
     let failed = runs.iter().flat_map(|full| full.run.assertions.iter().filter(|one| !one.passed));
     match failed.count() {
@@ -165,7 +167,7 @@ fn show(
     const COLUMNS: &[Column] = &[
         Column::always("RESULT"),
         Column::always("ASSERTION"),
-        Column::always("WHAT MUST HOLD"),
+        Column::always("CONDITION"),
         Column::always("WHEN"),
         Column::always("EVIDENCE"),
     ];
@@ -177,18 +179,18 @@ fn show(
         }
         Format::Table | Format::Wide => {}
     }
-    let journal = run.journal_hash.as_deref().map(|hash| {
+    let log_hash = run.journal_hash.as_deref().map(|hash| {
         let start = &hash[..hash.len().min(16)];
-        format!(", journal {start}")
+        format!(", event log hash {start}")
     });
     let head = format!(
-        "{}: {} in {took:.1} s; {} machines bought, {:.2} dollars, {} events{}",
+        "{}: {} in {took:.1} s; {} machines launched, {:.2} dollars, {} events{}",
         run.scenario,
         format_millis(run.duration_ms),
         run.machines_bought,
         run.dollars_spent,
         run.events,
-        journal.unwrap_or_default()
+        log_hash.unwrap_or_default()
     );
     let rows: Vec<Vec<Cell>> = run
         .assertions
@@ -211,11 +213,11 @@ fn list(invocation: &mut Invocation) -> Result<(), Failure> {
         Column::always("NAME"),
         Column::always("DURATION"),
         Column::always("ASSERTIONS"),
-        Column::always("WHAT IT SHOWS"),
+        Column::always("DESCRIPTION"),
     ];
     let mut scenarios = Vec::new();
     for one in shipped() {
-        scenarios.push(navarch_sim::parse(one.text, one.name).map_err(Failure::wrong_file)?);
+        scenarios.push(navarch_sim::parse(one.text, one.name).map_err(Failure::invalid_file)?);
     }
     match invocation.printer.format() {
         Format::Name => scenarios.iter().try_for_each(|one| invocation.printer.line(&one.name)),
@@ -261,27 +263,27 @@ impl ValidateArguments {
     }
 }
 
-/// The file, or the shipped scenario of that name where there is no such file.
+/// Loads a scenario file, or the built-in scenario of that name if the file does not exist.
 fn read(file: &Path) -> Result<Scenario, Failure> {
     let name = file.to_string_lossy();
     if !file.exists() {
         if let Some(one) = shipped().iter().find(|one| *one.name == *name) {
-            return navarch_sim::parse(one.text, one.name).map_err(Failure::wrong_file);
+            return navarch_sim::parse(one.text, one.name).map_err(Failure::invalid_file);
         }
         return Err(unknown(&name));
     }
     navarch_sim::load(file).map_err(|error| match error {
-        ConfigError::Invalid(problems) => Failure::wrong_file(*problems),
-        other => Failure::wrong_file(other),
+        ConfigError::Invalid(problems) => Failure::invalid_file(*problems),
+        other => Failure::invalid_file(other),
     })
 }
 
-/// Neither a file nor a scenario of that name.
+/// Builds the error for a name that is neither a file nor a built-in scenario.
 fn unknown(name: &str) -> Failure {
     let names: Vec<_> = shipped().iter().map(|one| one.name).collect();
     let help = match nearest(name, &names) {
         Some(near) => format!("did you mean `{near}`?"),
-        None => "`navarch sim list` prints the scenarios that come with this program".to_owned(),
+        None => "run `navarch sim list` to see the built-in scenarios".to_owned(),
     };
     Failure::usage(format!("there is no file or scenario {name}")).help(help)
 }

@@ -16,21 +16,21 @@ const COLUMNS: [Column; 6] = [
     Column::always("Pool"),
     Column::always("Target"),
     Column::always("Size"),
-    Column::always("Unanswered orders"),
-    Column::always("To buy"),
-    Column::always("To give back"),
+    Column::always("Pending launches"),
+    Column::always("To launch"),
+    Column::always("To terminate"),
 ];
 
 /// `navarch snapshot end-adoption`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct EndAdoptionArguments {
-    /// Show what would be bought and given back, and change nothing
+    /// Show what would be launched and terminated without changing anything
     #[arg(long)]
     dry_run: bool,
-    /// End it without asking
+    /// Skip the confirmation prompt
     #[arg(long)]
     yes: bool,
-    /// End it although a provider was not listed or a machine could not become a record
+    /// End adopt mode even if a provider could not be listed or a machine could not be adopted
     #[arg(long)]
     force: bool,
 }
@@ -44,7 +44,7 @@ impl EndAdoptionArguments {
         }
         message(&render_forecast(&forecast, Screen::default()));
         if !self.yes {
-            confirm("adopt mode ends, and the above follows", "end", "--yes").await?;
+            confirm("ending adopt mode will cause the changes above", "end", "--yes").await?;
         }
         let request = api::EndAdoptionRequest { dry_run: false, force: self.force };
         let ended = invocation.call::<EndAdoption>(WHAT, request).await?;
@@ -84,14 +84,15 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
         count => vec![format!("{count} agents: {}", forecast.unknown_agent_ids.join(", "))],
     };
     let sections = [
-        ("Given back in any case:", &forecast.terminations),
-        ("Given back unless their agents register in time:", &forecast.unregistered),
+        ("Will be terminated:", &forecast.terminations),
+        ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
-            "Not heard yet by this leader; lost after the heartbeat time-out, and replaced where the pool says so:",
+            "No heartbeat received by this leader yet; will be marked lost after the heartbeat \
+             timeout, and replaced if the pool is configured to:",
             &forecast.silent_nodes,
         ),
-        ("Beat but do not register; restart them:", &unknown),
-        ("Speaks against ending it now:", &forecast.objections),
+        ("Sending heartbeats but not registered; restart these agents:", &unknown),
+        ("Reasons not to end adopt mode now:", &forecast.objections),
     ];
     for (title, lines) in sections {
         if !lines.is_empty() {
@@ -105,9 +106,8 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
 mod tests {
     use super::*;
 
-    /// Without it an operator would end the mode without seeing what it costs.
     #[test]
-    fn the_forecast_names_what_follows() {
+    fn forecast_lists_affected_resources_and_omits_empty_sections() {
         let forecast = api::EndAdoptionResponse {
             pools: vec![api::PoolForecast {
                 name: "training".to_owned(),
@@ -122,9 +122,9 @@ mod tests {
             ..Default::default()
         };
         let text = render_forecast(&forecast, Screen::default());
-        for part in ["training", "To give back", "register in time:\n  i-7", "2 agents: n-1, n-2"] {
+        for part in ["training", "To terminate", "register in time:\n  i-7", "2 agents: n-1, n-2"] {
             assert!(text.contains(part), "{part} is missing in\n{text}");
         }
-        assert!(!text.contains("Speaks against"), "{text}");
+        assert!(!text.contains("Reasons not to end"), "{text}");
     }
 }

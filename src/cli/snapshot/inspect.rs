@@ -12,7 +12,7 @@ use crate::{failure::Failure, invocation::Invocation, output::Format};
 /// `navarch snapshot inspect FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct InspectArguments {
-    /// The snapshot
+    /// Path to the snapshot file
     file: PathBuf,
 }
 

@@ -1,14 +1,14 @@
-//! Snapshots for people.
+//! `navarch snapshot`: backup and restore.
 //!
-//! | file | does |
+//! | file | purpose |
 //! |---|---|
-//! | `save` | takes one from a running group |
-//! | `inspect` | reads one, offline |
-//! | `restore` | makes a group of one from one |
-//! | `end_adoption` | releases the restored fleet |
-//! | `summary` | what a file holds |
-//! | `file` | work on a file, and the exit code for one that cannot be used |
-//! | `confirm` | asks a person on a terminal |
+//! | `save` | downloads a snapshot from a running group |
+//! | `inspect` | reads a snapshot file offline |
+//! | `restore` | creates a single-replica group from a snapshot |
+//! | `end_adoption` | ends the restored fleet's adopt mode |
+//! | `summary` | summarizes a snapshot's contents |
+//! | `file` | blocking file operations, and exit codes for unusable files |
+//! | `confirm` | the interactive confirmation prompt |
 
 mod confirm;
 mod end_adoption;
@@ -29,13 +29,13 @@ use super::{failure::Failure, invocation::Invocation};
 /// `navarch snapshot ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Take a snapshot of the fleet from a running group
+    /// Save a snapshot of the fleet from a running group
     Save(SaveArguments),
-    /// Check a snapshot and show what it holds, without a group
+    /// Verify a snapshot file and show its contents, offline
     Inspect(InspectArguments),
-    /// Make a new group of one replica from a snapshot, in adopt mode
+    /// Create a new single-replica group from a snapshot, in adopt mode
     Restore(RestoreArguments),
-    /// End adopt mode: Navarch creates, terminates and scales again
+    /// End adopt mode, which resumes launches, terminations and scaling
     #[command(visible_alias = "resume")]
     EndAdoption(EndAdoptionArguments),
 }
@@ -50,7 +50,8 @@ impl SnapshotCommand {
         }
     }
 
-    /// Whether it works without a context file, which may then be broken.
+    /// Returns whether the command ignores the context file, and so works even if that file is
+    /// invalid.
     pub(crate) fn offline(&self) -> bool {
         matches!(self, Self::Inspect(_) | Self::Restore(_))
     }

@@ -3,7 +3,7 @@ use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 use clap::Args;
 use navarch_cluster::{ReplicaConfig, RestoreError, SnapshotInfo, probe_peers, restore};
 use navarch_server::{Options, cluster_config};
-use navarch_store::{Adopting, read_saved};
+use navarch_store::{RestoredFleet, read_saved};
 use serde_json::json;
 
 use super::{
@@ -13,24 +13,27 @@ use super::{
 };
 use crate::{apply, failure::Failure, invocation::Invocation, output::message};
 
-/// How long a replica may take to answer who it is.
-const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+/// Timeout for probing a replica's identity.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// `navarch snapshot restore FILE --config FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RestoreArguments {
-    /// The snapshot
+    /// Path to the snapshot file
     file: PathBuf,
-    /// The configuration file of the replica that is to begin the new group
+    /// Configuration file of the new group's first replica
     #[arg(short, long, value_name = "FILE")]
     config: PathBuf,
-    /// Where that replica keeps its log and snapshots; must be empty [default: cluster.data_dir of the file]
+    /// Directory for the replica's Raft log and snapshots; must be empty [default: cluster.data_dir
+    /// in the configuration]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Restore although a replica of a group answers at an address of the configuration or the snapshot
+    /// Restore even if a replica is still running at an address in the configuration or the
+    /// snapshot
     #[arg(long)]
     force: bool,
-    /// The group that the snapshot was taken from is gone for good, and this one takes its machines over
+    /// Confirm that the snapshot's original group is permanently shut down and that the new group
+    /// takes over its machines
     #[arg(long)]
     yes_take_over: bool,
 }
@@ -47,12 +50,12 @@ impl RestoreArguments {
         let info = saved.info();
         let summary = Summary::of(info.clone(), &fleet);
         message(&format!("{}: {}", self.file.display(), summary.line()));
-        self.check_silence(&config, &info, invocation).await?;
+        self.check_no_running_replicas(&config, &info, invocation).await?;
         let cluster_id = fleet.cluster_id(&info.group_id).to_owned();
         if !self.yes_take_over {
             let question = format!(
-                "the group that the snapshot was taken from must be gone for good, for the new one takes \
-                 over every machine of cluster {cluster_id}"
+                "the snapshot's original group must be permanently shut down, because the new \
+                 group takes over every machine of cluster {cluster_id}"
             );
             confirm(&question, "take-over", "--yes-take-over").await?;
         }
@@ -60,13 +63,13 @@ impl RestoreArguments {
         let (name, directory) = (config.name.clone(), config.data_dir.display().to_string());
         let group_id = blocking(move || {
             let adopting =
-                Adopting::begin(fleet, &saved, wall_ms).map_err(|error| unusable(&error))?;
+                RestoredFleet::begin(fleet, &saved, wall_ms).map_err(|error| unusable(&error))?;
             let index = adopting.index;
             restore(&config, index, adopting.into_image().as_ref())
-                .map_err(|error| not_made(&error))
+                .map_err(|error| restore_failure(&error))
         });
         let group_id = group_id.await?;
-        let text = format!("group {group_id} begins with replica {name} in {directory}");
+        let text = format!("created group {group_id} with replica {name} in {directory}");
         let value = json!({
             "group_id": group_id,
             "cluster_id": cluster_id,
@@ -76,16 +79,18 @@ impl RestoreArguments {
         });
         invocation.printer.result(&text, &group_id, &value)?;
         message(&format!(
-            "next: start it with `navarch server --config {}`, and the others with empty data directories; admit each \
-             with `navarch replica add NAME ADDRESS --voter`. The fleet is in adopt mode: nothing is bought or given \
-             back until `navarch snapshot end-adoption`",
+            "next: start this replica with `navarch server --config {}`, start the others with \
+             empty data directories, and add each with `navarch replica add NAME ADDRESS \
+             --voter`. The fleet is in adopt mode: nothing is launched or terminated until you \
+             run `navarch snapshot end-adoption`",
             self.config.display()
         ));
         Ok(())
     }
 
-    /// A group that still works on these machines would work against the new one.
-    async fn check_silence(
+    /// Fails if a replica of an existing group responds, unless `--force` is set. Two groups that
+    /// manage the same machines would conflict.
+    async fn check_no_running_replicas(
         &self,
         config: &ReplicaConfig,
         info: &SnapshotInfo,
@@ -96,10 +101,10 @@ impl RestoreArguments {
         let addresses: BTreeSet<String> =
             named.chain(known).chain([config.advertised.clone()]).collect();
         let addresses: Vec<_> = addresses.into_iter().collect();
-        let heard = probe_peers(&addresses, config.tls.as_ref(), &invocation.clock, ANSWER_LIMIT);
-        let heard = heard.await.map_err(|error| Failure::usage(error.to_string()))?;
+        let probes = probe_peers(&addresses, config.tls.as_ref(), &invocation.clock, PROBE_TIMEOUT);
+        let probes = probes.await.map_err(|error| Failure::usage(error.to_string()))?;
         let mut alive = Vec::new();
-        for presence in heard {
+        for presence in probes {
             if let Ok(replica) = presence.answer
                 && let Some(group) = replica.group_id
             {
@@ -110,19 +115,19 @@ impl RestoreArguments {
         if alive.is_empty() {
             return Ok(());
         }
-        let alive = format!("replicas answer: {}", alive.join(", "));
+        let alive = format!("replicas are still running: {}", alive.join(", "));
         if self.force {
-            message(&format!("warning: {alive}; restoring all the same (--force)"));
+            message(&format!("warning: {alive}; restoring anyway (--force)"));
             return Ok(());
         }
         Err(Failure::refused(format!("{alive}; nothing was restored")).help(
-            "stop them and move their data directories away, or restore all the same with --force: two groups would \
-             work on the same machines",
+            "stop them and move their data directories away; --force restores anyway, but two \
+             groups would then manage the same machines",
         ))
     }
 }
 
-fn not_made(error: &RestoreError) -> Failure {
+fn restore_failure(error: &RestoreError) -> Failure {
     let text = error.to_string();
     match error {
         RestoreError::Config(_) => Failure::usage(text),

@@ -18,18 +18,18 @@ use super::{
 use crate::{failure::Failure, invocation::Invocation};
 
 const WHAT: &str = "save a snapshot";
-/// Whoever may read and write new files of this person may do so with this one.
+/// File mode of a saved snapshot. The user's umask determines the effective permissions.
 const MODE: u32 = 0o666;
 
 /// `navarch snapshot save FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SaveArguments {
-    /// Where it goes
+    /// Path of the file to write
     file: PathBuf,
-    /// Replace a file that is there
+    /// Overwrite the file if it exists
     #[arg(long)]
     force: bool,
-    /// Take what the replica that answers knows, which may lag; works without a leader
+    /// Save the responding replica's local state, which may be out of date; works without a leader
     #[arg(long)]
     stale: bool,
 }
@@ -40,7 +40,7 @@ impl SaveArguments {
         let mut temporary = PartialFile::create(self.temporary(), MODE).map_err(refused)?;
         self.receive(&mut temporary, invocation).await?;
         temporary.sync().map_err(refused)?;
-        // What is kept was read back whole before it gets its name.
+        // The whole file is read back and verified before it gets its final name.
         let path = temporary.path().to_owned();
         let summary = blocking(move || {
             let (saved, fleet) = read_saved(&path).map_err(|error| unusable(&error))?;
@@ -64,7 +64,7 @@ impl SaveArguments {
         if self.force || !self.file.exists() { Ok(()) } else { Err(exists(&self.file)) }
     }
 
-    /// A name beside the file's own.
+    /// Returns a temporary path in the same directory as the target file.
     fn temporary(&self) -> PathBuf {
         let mut name = self.file.file_name().unwrap_or_default().to_owned();
         name.push(format!(".{}.tmp", std::process::id()));
@@ -79,15 +79,15 @@ impl SaveArguments {
         let options = CallOptions { stale: self.stale, ..invocation.call_options() };
         let client = invocation.client()?;
         let opened = client.save_snapshot(api::SaveSnapshotRequest {}, &options).await;
-        let mut pieces = opened.map_err(|error| Failure::from_call(WHAT, &error))?;
+        let mut chunks = opened.map_err(|error| Failure::from_call(WHAT, &error))?;
         loop {
-            let piece = invocation.clock.timeout(options.timeout, pieces.message()).await;
+            let chunk = invocation.clock.timeout(options.timeout, chunks.message()).await;
             let silent = |_| {
                 let timeout = options.timeout;
-                Failure::refused(format!("cannot {WHAT}: nothing more came within {timeout:?}"))
+                Failure::refused(format!("cannot {WHAT}: no data received for {timeout:?}"))
             };
-            match piece.map_err(silent)? {
-                Ok(Some(piece)) => temporary.write(&piece.data).map_err(refused)?,
+            match chunk.map_err(silent)? {
+                Ok(Some(chunk)) => temporary.write(&chunk.data).map_err(refused)?,
                 Ok(None) => return Ok(()),
                 Err(status) => return Err(Failure::from_status(WHAT, &status)),
             }
@@ -96,8 +96,8 @@ impl SaveArguments {
 }
 
 fn exists(path: &Path) -> Failure {
-    let message = format!("{} exists already; nothing was saved", path.display());
-    Failure::refused(message).help("give another name, or replace it with --force")
+    let message = format!("{} already exists; nothing was saved", path.display());
+    Failure::refused(message).help("choose another name, or overwrite the file with --force")
 }
 
 fn refused(error: FileError) -> Failure {

@@ -8,13 +8,13 @@ use serde_json::{Value, json};
 use crate::{
     choices::short,
     failure::Failure,
-    output::{Cell, Record as _, Screen, Tone, age, message_value, render, render_pairs},
+    output::{Cell, CellStyle, Record as _, Screen, age, message_value, render, render_pairs},
 };
 
-/// What a snapshot holds.
+/// A summary of a snapshot's contents.
 pub(super) struct Summary {
     info: SnapshotInfo,
-    /// With which the machines are labelled.
+    /// The cluster ID that the fleet's machines are labeled with.
     cluster_id: String,
     time: LogTime,
     session: u64,
@@ -50,7 +50,7 @@ impl Summary {
         }
     }
 
-    /// One line for whoever saved it.
+    /// Returns a one-line summary.
     pub(super) fn line(&self) -> String {
         let Self { info, cluster_id, .. } = self;
         format!(
@@ -111,7 +111,7 @@ impl Summary {
             last => format!("{} to {last}", self.first_event),
         };
         let adopting = match self.adopting {
-            true => Cell::toned("on", Tone::Doubtful),
+            true => Cell::styled("on", CellStyle::Warning),
             false => "off".into(),
         };
         vec![
@@ -127,7 +127,7 @@ impl Summary {
             ("Replicas", replicas.join(", ").into()),
             ("Nodes", counts(&self.nodes, "NODE_STATUS").into()),
             ("Instances", counts(&self.instances, "INSTANCE_STATE").into()),
-            ("Journal", events.into()),
+            ("Events", events.into()),
             ("Adopt mode", adopting),
             ("Size", format!("{} bytes", info.bytes).into()),
             ("BLAKE3", format!("{} (body)", hex(&info.body_blake3)).into()),
@@ -145,15 +145,15 @@ fn replica_value(replica: &SnapshotReplica) -> Value {
 }
 
 fn replica_text(replica: &SnapshotReplica) -> String {
-    let standing = if replica.voter { "" } else { " (learner)" };
-    format!("{} at {}{standing}", replica.name, replica.address)
+    let suffix = if replica.voter { "" } else { " (learner)" };
+    format!("{} at {}{suffix}", replica.name, replica.address)
 }
 
 fn total(counts: &BTreeMap<&'static str, u32>) -> u64 {
     counts.values().map(|count| u64::from(*count)).sum()
 }
 
-/// Counts by name as `16 (15 active, 1 unhealthy)`.
+/// Formats counts by status, such as `16 (15 active, 1 unhealthy)`.
 fn counts(counts: &BTreeMap<&'static str, u32>, prefix: &str) -> String {
     if counts.is_empty() {
         return "0".to_owned();

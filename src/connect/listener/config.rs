@@ -2,34 +2,37 @@ use std::{sync::Arc, time::Duration};
 
 use tokio_rustls::rustls::ServerConfig;
 
-/// Where to listen, and what connections are held to.
+/// The listen address and connection limits of the API port.
 #[derive(Clone, Debug)]
 pub struct ListenerConfig {
-    /// `host:port`, or `:port` for every address of this machine.
+    /// The listen address: `host:port`, or `:port` for all interfaces.
     pub address: String,
-    /// The certificate to show; none: no TLS. See [`super::load_tls`].
+    /// The TLS configuration, or `None` to serve plaintext. See [`super::load_tls`].
     pub tls: Option<Arc<ServerConfig>>,
-    /// Connections at once. A further one is closed at once, so that its client turns to another replica.
+    /// The maximum number of open connections. Further connections are closed immediately, so that
+    /// their clients fail over to another replica.
     pub max_connections: usize,
-    /// Until a new connection has done its TLS handshake, and again until its first bytes have come.
+    /// The timeout for a new connection's TLS handshake, and separately for its first bytes.
     pub opening_timeout: Duration,
-    /// Until the next request's head has come whole on an HTTP/1.1 connection, idle time included. Longer
-    /// than clients keep idle connections (Go: 90 s), so that they never write to one being closed.
+    /// The timeout for receiving the next request's headers on an HTTP/1.1 connection, including
+    /// idle time. It exceeds the idle timeout of clients (90 s in Go), so that they never write to
+    /// a closing connection.
     pub idle_timeout: Duration,
-    /// Longest time that a client takes no bytes of what it asked for.
+    /// How long a client may leave a response unread before it is disconnected.
     pub write_timeout: Duration,
-    /// How often a silent HTTP/2 client is asked for a sign of life; it has as long to give one.
+    /// The interval between keep-alive pings to an idle HTTP/2 client, and also the timeout for its
+    /// reply.
     pub keepalive_interval: Duration,
-    /// Calls at once on one HTTP/2 connection.
+    /// The maximum number of concurrent calls on one HTTP/2 connection.
     pub max_streams: u32,
-    /// Bytes of one request's headers, its URL included.
+    /// The maximum size of a request's headers in bytes, including the URL.
     pub max_header_bytes: u32,
-    /// How long calls in progress may go on after the stop.
+    /// How long in-flight calls may continue after shutdown begins.
     pub drain: Duration,
 }
 
 impl ListenerConfig {
-    /// A listener on `address` without TLS, for up to 20,000 connections.
+    /// Returns a configuration for `address` without TLS, for up to 20,000 connections.
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),

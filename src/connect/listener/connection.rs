@@ -12,9 +12,9 @@ use tracing::debug;
 
 use super::{
     ClientAddress, ListenerConfig,
-    answers::Answers,
     executor::SpawnerExecutor,
     io::{GuardedIo, Opening},
+    pending_responses::PendingResponses,
     timer::ClockTimer,
 };
 use crate::Bridge;
@@ -22,14 +22,15 @@ use crate::Bridge;
 /// The first byte of every TLS connection (RFC 8446, section 5.1: a record of type `handshake`).
 const TLS_HANDSHAKE: u8 = 22;
 
-/// Bytes that are read from a client before it is left, so that it sees the answer.
+/// The maximum number of bytes drained from a plaintext client before closing, so that it receives
+/// the error response.
 const UNREAD_LIMIT: u64 = 64 * 1024;
 
-/// Whoever speaks HTTP to a port that speaks TLS hears so in words; to HTTP/2 it is no frame either way.
-const NOT_IN_THE_CLEAR: &str = "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
+/// The response to a plaintext request on a TLS port. Only HTTP/1.1 clients can parse it.
+const TLS_REQUIRED_RESPONSE: &str = "HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain\r\nconnection: close\r\n\r\n\
      this port speaks TLS: use https://\n";
 
-/// What all connections of a listener share.
+/// The state shared by all connections of a listener.
 pub(super) struct Connections {
     bridge: Bridge,
     clock: Clock,
@@ -70,18 +71,20 @@ impl Connections {
         }
     }
 
-    /// Serves one connection to its end.
+    /// Serves one connection until it closes.
     pub(super) async fn serve(&self, stream: Stream, from: ClientAddress) {
         let (tls, stream) = match (&self.tls, stream) {
             (Some(tls), Stream::Tcp(stream)) => (tls, stream),
             (None, stream) => return self.serve_http(stream, from).await,
-            (Some(_), Stream::Other(_)) => return debug!("TLS is for the system's connections"),
+            (Some(_), Stream::Other(_)) => {
+                return debug!("TLS is supported only on real TCP connections");
+            }
         };
-        let handshake = self.clock.timeout(self.config.opening_timeout, shake_hands(tls, stream));
+        let handshake = self.clock.timeout(self.config.opening_timeout, accept_tls(tls, stream));
         match handshake.await {
             Ok(Ok(stream)) => self.serve_http(stream, from).await,
             Ok(Err(error)) => debug!(%error, "a TLS handshake failed"),
-            Err(_) => debug!("a TLS handshake took too long"),
+            Err(_) => debug!("a TLS handshake timed out"),
         }
     }
 
@@ -93,19 +96,19 @@ impl Connections {
         let reading = self.clock.timeout(self.config.opening_timeout, Opening::read(&mut stream));
         let opening = tokio::select! {
             opening = reading => opening,
-            // Nothing was asked, so nothing is lost.
+            // No request has arrived yet, so closing the connection loses nothing.
             () = stopping.cancelled() => return,
         };
         let opening = match opening {
             Ok(Ok(opening)) => opening,
             Ok(Err(error)) => return debug!(%error, "a connection ended before its first request"),
-            Err(_) => return debug!("a connection sent nothing for too long"),
+            Err(_) => return debug!("a connection timed out before its first request"),
         };
         let builder = if opening.is_http2() { &self.http2 } else { &self.http1 };
         let timeout = self.config.write_timeout;
         let io = GuardedIo::new(stream, opening, self.clock.clone(), timeout);
         let bridge = self.bridge.clone();
-        let answers = Answers::new(self.clock.clone());
+        let answers = PendingResponses::new(self.clock.clone());
         let watching = Arc::clone(&answers);
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(from);
@@ -127,19 +130,19 @@ impl Connections {
                 debug!(error, "a connection ended early");
             },
             () = answers.stalled(timeout) => {
-                debug!("a client took nothing of an answer for too long");
+                debug!("closing a connection whose client stopped reading a response");
             }
         }
     }
 }
 
-/// The server's half of a TLS handshake.
-async fn shake_hands(tls: &TlsAcceptor, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+/// Performs the server side of a TLS handshake. A plaintext client gets an HTTP error response.
+async fn accept_tls(tls: &TlsAcceptor, mut stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     let mut first = [0];
     let length = stream.peek(&mut first).await?;
     if length > 0 && first != [TLS_HANDSHAKE] {
-        stream.write_all(NOT_IN_THE_CLEAR.as_bytes()).await?;
-        // Unread bytes would turn the end into a reset, which takes the answer away from its reader.
+        stream.write_all(TLS_REQUIRED_RESPONSE.as_bytes()).await?;
+        // Closing with unread bytes would send a TCP reset, and the client would lose the response.
         stream.shutdown().await?;
         let mut rest = (&mut stream).take(UNREAD_LIMIT);
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await?;

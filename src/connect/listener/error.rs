@@ -3,39 +3,39 @@ use std::{io, path::PathBuf};
 use thiserror::Error;
 use tokio_rustls::rustls;
 
-/// Why the public port could not be opened.
+/// An error from opening the API port.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum ListenError {
-    /// No address that can be listened on.
+    /// The address cannot be resolved to a listen address.
     #[error(
-        "server.address {address:?} is no address to listen on: {source}; write host:port, or :50051 for every \
-         address of this machine"
+        "server.address {address:?} is not a valid listen address: {source}; use host:port, or \
+         :50051 for all interfaces"
     )]
     Address {
-        /// As configured.
+        /// The configured address.
         address: String,
-        /// What the resolver said.
+        /// The resolver's error.
         source: io::Error,
     },
-    /// Another process listens there.
+    /// Another process is listening on the address.
     #[error(
         "cannot listen on {address}: another process has the port; stop it (ss -ltnp shows which it is) or set \
          server.address to a free port"
     )]
     InUse {
-        /// As configured.
+        /// The configured address.
         address: String,
     },
-    /// The operating system refuses.
+    /// The operating system refused to bind the address.
     #[error(
         "cannot listen on {address}: {source}; set server.address to an address of this machine and a port that \
          this user may open (above 1023)"
     )]
     Refused {
-        /// As configured.
+        /// The configured address.
         address: String,
-        /// What the operating system said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
@@ -51,34 +51,34 @@ impl ListenError {
     }
 }
 
-/// Why a certificate cannot be used.
+/// An error from loading a TLS certificate or key.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TlsError {
-    /// A file that cannot be read as PEM.
-    #[error("cannot read {what} from {}: {source}; give a PEM file", path.display())]
+    /// A file cannot be read as PEM.
+    #[error("cannot read {what} from {}: {source}; provide a PEM file", path.display())]
     File {
-        /// `certificates` or `a private key`.
+        /// The expected content: `certificates` or `a private key`.
         what: &'static str,
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What the parser said.
+        /// The PEM parser's error.
         source: rustls::pki_types::pem::Error,
     },
-    /// A file without a certificate.
-    #[error("there is no certificate in {}; give the PEM file of the chain, leaf first", path.display())]
+    /// The file contains no certificate.
+    #[error("there is no certificate in {}; provide the chain as a PEM file, leaf first", path.display())]
     Empty {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
     },
-    /// Certificate and key do not make a server.
+    /// The certificate and key do not form a valid server configuration.
     #[error(
-        "the certificate in {} does not serve: {source}; check that the key belongs to it", path.display()
+        "the certificate in {} is unusable: {source}; check that the key belongs to it", path.display()
     )]
     Unusable {
-        /// The certificate's file.
+        /// The path of the certificate file.
         path: PathBuf,
-        /// What the TLS library said.
+        /// The TLS library's error.
         source: rustls::Error,
     },
 }

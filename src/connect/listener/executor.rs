@@ -3,7 +3,7 @@ use std::{future::Future, sync::Arc};
 use hyper::rt::Executor;
 use navarch_host::Spawner;
 
-/// The injected spawner as hyper wants it: each call on an HTTP/2 connection is a task.
+/// Adapts the injected spawner to hyper's executor, which runs each HTTP/2 call as a task.
 #[derive(Clone)]
 pub(super) struct SpawnerExecutor(pub(super) Arc<dyn Spawner>);
 

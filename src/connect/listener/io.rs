@@ -9,7 +9,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use navarch_host::Clock;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-/// What an HTTP/2 client sends first.
+/// The connection preface that an HTTP/2 client sends first.
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// The first bytes of a connection.
@@ -20,7 +20,7 @@ pub(super) struct Opening {
 }
 
 impl Opening {
-    /// Reads until the bytes tell HTTP/2 from HTTP/1.1.
+    /// Reads just enough bytes to distinguish HTTP/2 from HTTP/1.1.
     pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
         let mut opening = Self::default();
         while opening.length < PREFACE.len() && PREFACE.starts_with(opening.read_so_far()) {
@@ -42,22 +42,22 @@ impl Opening {
     }
 }
 
-/// A byte stream whose first bytes were read before, and whose writes fail once the other side has taken
-/// nothing for too long.
+/// A byte stream that replays the bytes read for protocol detection, and fails writes when the peer
+/// stops reading for too long.
 pub(super) struct GuardedIo<I> {
     inner: I,
     opening: Opening,
-    /// How many bytes of the opening have been handed on.
-    handed_on: usize,
+    /// The number of opening bytes already replayed.
+    replayed: usize,
     clock: Clock,
     write_timeout: Duration,
-    /// Runs only while the other side takes nothing.
+    /// The write timer, which runs only while a write is blocked.
     stalled: Option<BoxFuture<'static, ()>>,
 }
 
 impl<I> GuardedIo<I> {
     pub(super) fn new(inner: I, opening: Opening, clock: Clock, write_timeout: Duration) -> Self {
-        Self { inner, opening, handed_on: 0, clock, write_timeout, stalled: None }
+        Self { inner, opening, replayed: 0, clock, write_timeout, stalled: None }
     }
 
     fn bounded<T>(
@@ -74,7 +74,7 @@ impl<I> GuardedIo<I> {
         ready!(stalled.poll_unpin(context));
         Poll::Ready(Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            format!("the client took nothing for {} s", limit.as_secs()),
+            format!("the client read nothing for {} s", limit.as_secs()),
         )))
     }
 }
@@ -86,14 +86,14 @@ impl<I: AsyncRead + Unpin> AsyncRead for GuardedIo<I> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = &mut *self;
-        let rest = this.opening.read_so_far().get(this.handed_on..);
+        let rest = this.opening.read_so_far().get(this.replayed..);
         let rest = rest.unwrap_or_default();
         if rest.is_empty() {
             return Pin::new(&mut this.inner).poll_read(context, buffer);
         }
         let now = rest.len().min(buffer.remaining());
         buffer.put_slice(rest.get(..now).unwrap_or_default());
-        this.handed_on += now;
+        this.replayed += now;
         Poll::Ready(Ok(()))
     }
 }
@@ -141,9 +141,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a request could lose its first bytes, or HTTP/2 be taken for HTTP/1.1.
     #[tokio::test]
-    async fn openings_are_told_apart_and_handed_on() {
+    async fn protocol_is_detected_and_initial_bytes_are_replayed() {
         let cases: [(&[u8], bool); 4] = [
             (b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nrest", true),
             (b"GET / HTTP/1.1\r\n\r\n", false),
@@ -164,7 +163,7 @@ mod tests {
         }
     }
 
-    /// A reader that gives at most `piece` bytes at once.
+    /// Returns a reader that yields at most `piece` bytes per read.
     fn reader_of_pieces(bytes: &[u8], piece: usize) -> impl AsyncRead + Unpin + use<> {
         let (mut writer, reader) = tokio::io::duplex(piece);
         let bytes = bytes.to_vec();
@@ -172,9 +171,8 @@ mod tests {
         reader
     }
 
-    /// Without it a client that asks for much and reads nothing would hold its answers for ever.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_client_that_takes_nothing_is_dropped() {
+    async fn write_times_out_when_the_client_stops_reading() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let (near, far) = tokio::io::duplex(8);

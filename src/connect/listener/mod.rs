@@ -1,29 +1,29 @@
-//! The public port: one listener for HTTP/1.1 and HTTP/2, in the clear or over TLS.
+//! The listener for the API port. Serves HTTP/1.1 and HTTP/2, with or without TLS.
 //!
-//! | file | for |
+//! | module | purpose |
 //! |---|---|
-//! | `server` | [`Listener`]: binds, accepts, stops |
-//! | `config` | [`ListenerConfig`]: address, certificate, and what connections are held to |
+//! | `server` | [`Listener`]: binds, accepts connections and shuts down |
+//! | `config` | [`ListenerConfig`]: address, certificate and connection limits |
 //! | `worker` | a runtime that serves connections |
-//! | `connection` | one connection, from its first byte to its last |
-//! | `answers` | answers that a client does not take |
-//! | `io` | a byte stream that is neither reread nor stuck for ever |
+//! | `connection` | serves one connection |
+//! | `pending_responses` | detects responses that a client does not read |
+//! | `io` | protocol detection and write timeouts |
 //! | `tls` | [`load_tls`]: certificate and key files |
-//! | `timer`, `executor` | time and tasks for hyper |
+//! | `timer`, `executor` | timer and executor adapters for hyper |
 //! | `error` | [`ListenError`], [`TlsError`] |
 
-mod answers;
 mod config;
 mod connection;
 mod error;
 mod executor;
 mod io;
+mod pending_responses;
 mod server;
 mod timer;
 mod tls;
 mod worker;
 
-/// From where a client calls; each request has it among its extensions.
+/// The client's IP address, stored in the extensions of every request.
 #[derive(Clone, Copy, Debug)]
 #[doc(hidden)]
 pub struct ClientAddress(pub std::net::IpAddr);

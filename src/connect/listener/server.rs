@@ -16,19 +16,20 @@ use tracing::{debug, info, warn};
 use super::{ClientAddress, ListenError, ListenerConfig, connection::Connections, worker::Worker};
 use crate::Bridge;
 
-/// The pause after an accept that failed for want of resources, such as file descriptors.
+/// The pause after an accept fails for lack of resources, such as file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Refused connections are told in the log this often at most.
+/// The minimum interval between log warnings about refused connections.
 const REFUSAL_NOTICE: Duration = Duration::from_secs(10);
 
 const TOO_MANY: &str =
     "too many connections; raise the limit of open files (ulimit -n) or add replicas";
 
-/// Permits of the semaphore that counts open connections: far above any limit, and within its bound on every platform.
+/// The size of the semaphore that counts open connections. It is far above any connection limit,
+/// and within the semaphore's maximum on every platform.
 const PERMITS: u32 = u32::MAX >> 3;
 
-/// An open port that nobody answers yet.
+/// A bound API port that is not serving connections yet.
 #[derive(Debug)]
 pub struct Listener {
     port: ServerSocket,
@@ -38,7 +39,7 @@ pub struct Listener {
     limit: Limit,
 }
 
-/// Tells how many connections may be open now.
+/// A callback that returns the current connection limit.
 struct Limit(Box<dyn Fn() -> usize + Send + Sync>);
 
 impl fmt::Debug for Limit {
@@ -47,37 +48,37 @@ impl fmt::Debug for Limit {
     }
 }
 
-/// What a listener has seen since it was opened.
+/// A listener's connection counters.
 #[derive(Debug)]
 pub struct ListenerCounts {
     accepted: AtomicU64,
     refused: AtomicU64,
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 impl ListenerCounts {
-    /// Connections accepted and served.
+    /// Returns the total number of accepted connections.
     pub fn accepted(&self) -> u64 {
         self.accepted.load(Ordering::Relaxed)
     }
 
-    /// Connections open now.
+    /// Returns the number of currently open connections.
     pub fn open(&self) -> usize {
-        (PERMITS as usize).saturating_sub(self.places.available_permits())
+        (PERMITS as usize).saturating_sub(self.permits.available_permits())
     }
 
-    /// Connections closed at once because there were too many.
+    /// Returns the total number of connections refused because of the connection limit.
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
     }
 }
 
 impl Listener {
-    /// Opens the port.
+    /// Binds the configured address.
     ///
     /// # Errors
     ///
-    /// An address that does not resolve or is not this machine's, or a port in use.
+    /// Fails if the address does not resolve, does not belong to this machine, or is in use.
     pub async fn bind(network: &dyn Network, config: ListenerConfig) -> Result<Self, ListenError> {
         let named = &config.address;
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
@@ -88,7 +89,7 @@ impl Listener {
                     let counts = ListenerCounts {
                         accepted: AtomicU64::new(0),
                         refused: AtomicU64::new(0),
-                        places: Arc::new(Semaphore::new(PERMITS as usize)),
+                        permits: Arc::new(Semaphore::new(PERMITS as usize)),
                     };
                     let limit = Limit(Box::new(move || most));
                     return Ok(Self { port, address, config, counts: Arc::new(counts), limit });
@@ -105,25 +106,26 @@ impl Listener {
         Err(ListenError::bind(named, failure))
     }
 
-    /// Replaces [`ListenerConfig::max_connections`] with a limit that can change. `limit` is asked for each new
-    /// connection. Open connections stay if it falls.
+    /// Replaces [`ListenerConfig::max_connections`] with a dynamic limit. `limit` is called for
+    /// each new connection. Lowering it does not close open connections.
     #[doc(hidden)]
     pub fn with_limit(self, limit: impl Fn() -> usize + Send + Sync + 'static) -> Self {
         Self { limit: Limit(Box::new(limit)), ..self }
     }
 
-    /// The address that it listens on, with the real port where the configured one is 0.
+    /// Returns the bound address, with the assigned port if the configured port is 0.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Counters of connections, for metrics.
+    /// Returns the connection counters, for metrics.
     pub fn counts(&self) -> Arc<ListenerCounts> {
         Arc::clone(&self.counts)
     }
 
-    /// Serves until the bridge's token is cancelled, then closes the port, lets calls in progress end for at
-    /// most [`ListenerConfig::drain`], and cuts off the rest. Connections are shared out over `runtimes`.
+    /// Serves connections, distributed over `runtimes`, until the bridge's token is canceled. Then
+    /// closes the port, waits up to [`ListenerConfig::drain`] for in-flight calls, and aborts the
+    /// rest.
     pub async fn serve(self, bridge: Bridge, clock: Clock, runtimes: Vec<Arc<dyn Spawner>>) {
         let Self { port, address, config, counts, limit } = self;
         let stopping = bridge.stopping().clone();
@@ -145,10 +147,10 @@ impl Listener {
             () = stopping.cancelled() => {}
         }
         drop(port);
-        let ended = clock.timeout(drain, counts.places.acquire_many(PERMITS)).await;
+        let ended = clock.timeout(drain, counts.permits.acquire_many(PERMITS)).await;
         if ended.is_err() {
             let left = counts.open();
-            warn!(%address, left, "cutting off connections that did not end in time");
+            warn!(%address, left, "closing connections that are still open after the drain timeout");
             acceptor.cut_off.cancel();
         }
     }
@@ -173,7 +175,7 @@ impl Acceptor {
                         next_notice = clock.now() + REFUSAL_NOTICE;
                     }
                 }
-                // The client was gone again before it was accepted.
+                // The client disconnected before the connection was accepted.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
                     warn!(%error, "cannot accept connections; raise the limit of open files (ulimit -n)");
@@ -183,11 +185,12 @@ impl Acceptor {
         }
     }
 
-    /// Serves `stream`, or closes it if there is no place for it.
+    /// Hands `stream` to the least loaded worker. Closes it and returns false if the connection
+    /// limit is reached.
     fn admit(&self, stream: Stream, from: ClientAddress) -> bool {
-        let place = Arc::clone(&self.counts.places).try_acquire_owned().ok();
-        // The count of open connections includes this one.
-        let Some(place) = place.filter(|_| self.counts.open() <= self.limit.0().max(1)) else {
+        let permit = Arc::clone(&self.counts.permits).try_acquire_owned().ok();
+        // The count of open connections already includes the new connection.
+        let Some(permit) = permit.filter(|_| self.counts.open() <= self.limit.0().max(1)) else {
             self.counts.refused.fetch_add(1, Ordering::Relaxed);
             return false;
         };
@@ -195,21 +198,22 @@ impl Acceptor {
         let Some(worker) = self.workers.iter().min_by_key(|worker| worker.open()) else {
             return false;
         };
-        if let Err(error) = worker.take((stream, from), place, self.cut_off.clone()) {
+        if let Err(error) = worker.take((stream, from), permit, self.cut_off.clone()) {
             debug!(%error, "a connection could not be served");
         }
         true
     }
 }
 
-/// The addresses that `named` stands for, in the order of trial.
+/// Resolves the configured address to socket addresses, in the order in which to try them.
 async fn resolve(named: &str) -> Result<Vec<SocketAddr>, ListenError> {
     let unusable = |source| ListenError::Address { address: named.to_owned(), source };
     if let Some(port) = named.strip_prefix(':') {
         let port = port
             .parse()
             .map_err(|error| unusable(io::Error::new(io::ErrorKind::InvalidInput, error)))?;
-        // The first takes IPv4 as well; the second is for machines without IPv6.
+        // The IPv6 wildcard also accepts IPv4. The IPv4 wildcard is the fallback for machines
+        // without IPv6.
         return Ok(vec![
             (Ipv6Addr::UNSPECIFIED, port).into(),
             (Ipv4Addr::UNSPECIFIED, port).into(),

@@ -11,10 +11,10 @@ use futures::{FutureExt as _, future::BoxFuture};
 use hyper::rt::{Sleep, Timer};
 use navarch_host::Clock;
 
-/// The injected clock as hyper wants it.
+/// Adapts the injected clock to hyper's timer.
 ///
-/// hyper counts in [`Instant`]s, which nothing but the operating system can make. One is taken as the origin;
-/// from there on the clock alone tells how much time has passed.
+/// hyper uses [`Instant`]s, which only the operating system can create. The timer takes one as its
+/// origin and measures all elapsed time with the injected clock.
 #[derive(Clone)]
 pub(super) struct ClockTimer {
     clock: Clock,
@@ -25,7 +25,7 @@ pub(super) struct ClockTimer {
 impl ClockTimer {
     #[allow(
         clippy::disallowed_methods,
-        reason = "only an origin, whose value does not matter; see the type"
+        reason = "used only as an origin, so its value does not matter"
     )]
     pub(super) fn new(clock: Clock) -> Self {
         Self { origin: Instant::now(), origin_moment: clock.now(), clock }
@@ -53,7 +53,7 @@ impl fmt::Debug for ClockTimer {
     }
 }
 
-/// hyper wants its sleeps `Sync`; the mutex makes it so, and is never locked.
+/// A sleep future for hyper, which requires `Sync`. The mutex provides that and is never locked.
 struct ClockSleep(Mutex<BoxFuture<'static, ()>>);
 
 impl Future for ClockSleep {
@@ -75,9 +75,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it hyper's time limits would not follow the injected clock.
     #[tokio::test(flavor = "current_thread")]
-    async fn sleeps_follow_the_clock() {
+    async fn hyper_timer_follows_the_injected_clock() {
         let fake = FakeClock::new(0);
         let timer = ClockTimer::new(Clock::fake(Arc::clone(&fake)));
         let start = timer.now();

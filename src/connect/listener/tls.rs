@@ -17,16 +17,17 @@ use tokio_rustls::rustls::{
 
 use super::TlsError;
 
-/// Reads a certificate chain and its private key, both PEM, for a port that speaks HTTP/2 and HTTP/1.1.
+/// Loads a PEM certificate chain and private key for a port that serves HTTP/2 and HTTP/1.1.
 ///
 /// # Errors
 ///
-/// A file that is missing or no PEM, no certificate in it, or a key that does not belong to it.
+/// Fails if a file is missing or not PEM, the chain is empty, or the key does not match the
+/// certificate.
 pub fn load_tls(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, TlsError> {
     Arc::new(PublicCertificate::load(certificate, key)?).server_config()
 }
 
-/// The certificate of a port, which can be read again while the port is open.
+/// A port's TLS certificate, which can be reloaded while the port is serving.
 #[derive(Debug)]
 pub struct PublicCertificate {
     certificate: PathBuf,
@@ -36,27 +37,27 @@ pub struct PublicCertificate {
 
 #[derive(Clone, Debug)]
 struct Loaded {
-    /// Of both files.
+    /// A hash of the certificate and key files, used to detect changes.
     digest: blake3::Hash,
     certified: Arc<CertifiedKey>,
 }
 
 impl PublicCertificate {
-    /// Reads both files.
+    /// Loads the certificate chain and its private key.
     ///
     /// # Errors
     ///
-    /// As [`load_tls`].
+    /// See [`load_tls`].
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let loaded = RwLock::new(read(certificate, key)?);
         Ok(Self { certificate: certificate.to_owned(), key: key.to_owned(), loaded })
     }
 
-    /// Shows another certificate on new connections if the files have changed; whether they have.
+    /// Reloads the files for use on new connections. Returns whether they have changed.
     ///
     /// # Errors
     ///
-    /// As [`load_tls`]; the certificate before stays.
+    /// See [`load_tls`]. On error, the previous certificate stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let loaded = read(&self.certificate, &self.key)?;
         let mut before = self.loaded.write().unwrap_or_else(PoisonError::into_inner);
@@ -65,11 +66,12 @@ impl PublicCertificate {
         Ok(has_changed)
     }
 
-    /// What a port shows this certificate with.
+    /// Returns a TLS server configuration that always presents the most recently loaded
+    /// certificate.
     ///
     /// # Errors
     ///
-    /// If the TLS library has no protocol for it.
+    /// Fails if the crypto provider supports none of the default TLS versions.
     pub fn server_config(self: &Arc<Self>) -> Result<Arc<ServerConfig>, TlsError> {
         let unusable = |source| TlsError::Unusable { path: self.certificate.clone(), source };
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))

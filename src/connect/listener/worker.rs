@@ -13,18 +13,18 @@ use tracing::debug;
 
 use super::{ClientAddress, connection::Connections};
 
-/// A runtime that serves connections. One stays on it for life, so that its calls and what writes their answers
-/// share a thread: answers that are ready together leave in one system call.
+/// A runtime that serves connections. A connection stays on one worker, so that its calls and its
+/// writer share a thread and responses that are ready together go out in one system call.
 pub(super) struct Worker {
     connections: Connections,
     spawner: Arc<dyn Spawner>,
     open: AtomicUsize,
 }
 
-/// A connection's seat at a worker, for as long as it lives.
-struct Seat(Arc<Worker>);
+/// Counts as one open connection of a worker until dropped.
+struct ConnectionSlot(Arc<Worker>);
 
-impl Drop for Seat {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.0.open.fetch_sub(1, Ordering::Relaxed);
     }
@@ -35,24 +35,25 @@ impl Worker {
         Self { connections, spawner, open: AtomicUsize::new(0) }
     }
 
-    /// How many connections it serves now.
+    /// Returns the number of connections that the worker is serving.
     pub(super) fn open(&self) -> usize {
         self.open.load(Ordering::Relaxed)
     }
 
-    /// Serves `stream` until it ends or is cut off, and gives `place` back then.
+    /// Serves `stream` until it closes or `cut_off` is canceled, then releases `permit`.
     pub(super) fn take(
         self: &Arc<Self>,
         (stream, from): (Stream, ClientAddress),
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
         cut_off: CancellationToken,
     ) -> io::Result<()> {
-        // Its readiness is told to the runtime that accepted it, and is to be told to this one.
+        // The socket is registered with the accepting runtime and must move to this worker's
+        // runtime.
         let stream = stream.detach()?;
         self.open.fetch_add(1, Ordering::Relaxed);
-        let seat = Seat(Arc::clone(self));
+        let slot = ConnectionSlot(Arc::clone(self));
         self.spawner.spawn("connection", async move {
-            let connections = &seat.0.connections;
+            let connections = &slot.0.connections;
             match stream.attach() {
                 Ok(stream) => tokio::select! {
                     () = connections.serve(stream, from) => {}
@@ -60,7 +61,7 @@ impl Worker {
                 },
                 Err(error) => debug!(%error, "a connection could not be served"),
             }
-            drop(place);
+            drop(permit);
         });
         Ok(())
     }

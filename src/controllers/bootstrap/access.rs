@@ -8,15 +8,16 @@ use navarch_provider::set_up::{boots_agents, set_up};
 
 use super::ssh::{Remote, Ssh};
 
-/// How this replica sets up new machines while it leads.
+/// The SSH client and settings that this replica uses to set up new machines while it is the
+/// leader.
 pub struct SshAccess {
     pub(super) remote: Arc<dyn Remote>,
-    /// What `{{.ControlPlane}}` stands for.
+    /// Returns the value of the `{{.ControlPlane}}` template variable.
     control_plane: Box<dyn Fn() -> String + Send + Sync>,
 }
 
 impl SshAccess {
-    /// By the system's `ssh`, which keeps its files in `folder`.
+    /// Creates an `SshAccess` that runs the system's `ssh` and keeps its files in `folder`.
     pub fn new(
         clock: Clock,
         folder: PathBuf,
@@ -32,14 +33,15 @@ impl SshAccess {
         Self { remote, control_plane: Box::new(control_plane) }
     }
 
-    /// Why machines of a pool could not be set up from here, so that none should be bought; none: nothing is in the way, or
-    /// nothing is to be set up.
+    /// Returns why this replica cannot set up the pool's machines, in which case none should be
+    /// launched. Returns `None` if setup is possible or not needed.
     pub(crate) fn fault(&self, fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
         let bootstrap = set_up(pool)?;
         if pool.providers.iter().all(|entry| boots_agents(fleet, &entry.name)) {
             return None;
         }
-        // What was applied by an earlier release may name variables that there are not.
+        // A configuration applied by an earlier release may refer to template variables that do not
+        // exist.
         let wrong =
             bootstrap.setup_commands.iter().find_map(|one| render(one, |_| String::new()).err());
         let wrong = wrong.map(|error| format!("setup_commands: {}", error.message));
@@ -47,7 +49,7 @@ impl SshAccess {
         Some(format!("new machines could not be set up: {fault}"))
     }
 
-    /// A command as it is run on the machine of `instance`, which is at `host`.
+    /// Renders a command template for `instance`, whose machine is at `host`.
     pub(super) fn command(
         &self,
         (instance, host): (&Instance, &str),
@@ -68,14 +70,14 @@ impl SshAccess {
             "Provider" => instance.provider.to_string(),
             "Region" => instance.region.to_string(),
             "InstanceType" => instance.instance_type.to_string(),
-            // A template that names another one is refused.
+            // `render` rejects templates that use any other variable.
             _ => String::new(),
         };
         render(template, value).map_err(|error| error.message)
     }
 }
 
-/// Whether every URL of a list means the machine that calls it.
+/// Returns whether every URL in a comma-separated list has a loopback host.
 fn all_loopback(urls: &str) -> bool {
     let host = |url: &str| url.parse::<http::Uri>().ok()?.host().map(ToOwned::to_owned);
     urls.split(',').all(|url| host(url).is_some_and(|host| is_loopback(&host)))
@@ -90,9 +92,10 @@ fn is_loopback(host: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// Without it a machine would be paid for until its agent is given up, which calls itself.
+    /// An agent that is given a loopback address never registers, and its machine costs money until
+    /// the boot timeout.
     #[test]
-    fn an_address_that_only_the_replica_reaches_is_noticed() {
+    fn loopback_only_control_plane_urls_are_detected() {
         for (urls, expected) in [
             ("http://127.0.0.1:50051", true),
             ("http://localhost:1,https://[::1]:2", true),

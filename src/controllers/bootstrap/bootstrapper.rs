@@ -18,7 +18,7 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
     access::SshAccess,
-    set_up::{BootLimit, Outcome, SetUp, Step, Visit},
+    set_up::{BootLimit, Outcome, ScriptRun, SetUp, Step},
     set_ups::{Progress, SetUps},
     ssh::Session,
 };
@@ -28,25 +28,27 @@ use crate::{
 };
 
 const NAME: &str = "bootstrapper";
-/// How long one pass waits for answers; later ones are taken up by the next pass, which sees new machines meanwhile.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// SSH sessions at once. A machine that does not answer has one for `ssh_connect_timeout`, and then waits behind the others.
+/// How long one pass waits for responses. The next pass handles later responses and also picks up
+/// new machines.
+const PASS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of concurrent SSH sessions. An unresponsive machine holds a session for
+/// `ssh_connect_timeout` and then moves to the back of the queue.
 const SESSIONS: usize = 64;
 
-/// Runs the set-up commands of pools on their new machines, before the agents there register.
+/// The controller that runs a pool's setup commands on new machines before their agents register.
 pub(crate) struct Bootstrapper {
     providers: Arc<Providers>,
     access: Arc<SshAccess>,
     set_ups: SetUps,
     machines: BTreeMap<InstanceId, SetUp>,
-    /// What a machine's failure was, until it is in the log.
+    /// Setup failures that have not been committed to the log yet.
     failed: BTreeMap<InstanceId, String>,
-    /// Calls under way, one a machine. They end with the session.
+    /// In-flight calls, at most one per machine. They are cancelled when the session closes.
     calls: FuturesUnordered<BoxFuture<'static, (InstanceId, Answer)>>,
     busy: BTreeMap<InstanceId, Lane>,
 }
 
-/// What a call takes a share of.
+/// The concurrency limit that a call counts against.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Lane {
     Provider(ProviderName),
@@ -54,10 +56,10 @@ enum Lane {
 }
 
 enum Answer {
-    Looked(Box<Result<Option<Machine>, ProviderError>>),
+    Address(Box<Result<Option<Machine>, ProviderError>>),
     Ran(Session),
-    /// This replica may lead no more.
-    NotAsked,
+    /// The call was skipped because the leader lease could not be confirmed.
+    Skipped,
 }
 
 impl Bootstrapper {
@@ -73,8 +75,9 @@ impl Bootstrapper {
         }
     }
 
-    /// Takes up new machines, and lets go of those that are gone. One whose agent has registered goes on to its last command.
-    async fn take_up(&mut self, leader: &LeaderSession, report: &mut Report) {
+    /// Starts tracking new machines and drops those that are gone. A machine whose agent has
+    /// already registered still runs its remaining commands.
+    async fn sync_machines(&mut self, leader: &LeaderSession, report: &mut Report) {
         let (fleet, now) = (&*leader.view().fleet, leader.store().clock().now());
         let is_open = |id: &InstanceId| {
             fleet.instance(id.as_str()).is_some_and(|one| {
@@ -85,7 +88,7 @@ impl Bootstrapper {
         self.failed.retain(|id, _| is_open(id));
         let gone: Vec<_> = self.machines.keys().filter(|id| !is_open(id)).cloned().collect();
         for id in gone {
-            self.let_go(&id).await;
+            self.untrack(&id).await;
         }
         let mut faults = BTreeMap::new();
         for instance in fleet.instances_in_state(InstanceState::PendingRegistration) {
@@ -116,13 +119,13 @@ impl Bootstrapper {
         }
     }
 
-    async fn let_go(&mut self, id: &InstanceId) {
+    async fn untrack(&mut self, id: &InstanceId) {
         if self.machines.remove(id).is_some() {
             self.access.remote.forget(id.as_str()).await;
         }
     }
 
-    /// Begins what is due, those first that have waited longest.
+    /// Starts the calls that are due, longest-waiting first.
     fn begin(&mut self, leader: &LeaderSession, fleet: &FleetState, now: Instant) {
         let waits = |id: &InstanceId| !self.busy.contains_key(id) && !self.failed.contains_key(id);
         let all = self.machines.iter();
@@ -150,7 +153,8 @@ impl Bootstrapper {
         }
     }
 
-    /// The call that a step is, which has not begun, and what it takes a share of.
+    /// Returns the not yet started future for `step`, and the concurrency limit that it counts
+    /// against.
     fn call(
         &self,
         leader: &LeaderSession,
@@ -158,18 +162,19 @@ impl Bootstrapper {
         step: Step,
     ) -> (Lane, BoxFuture<'static, Answer>) {
         match step {
-            Step::Look => {
-                let answer = look(self.providers.clone(), leader.clone(), Arc::clone(instance));
-                let answer = answer.map(|answer| Answer::Looked(Box::new(answer)));
+            Step::QueryAddress => {
+                let answer =
+                    fetch_machine(self.providers.clone(), leader.clone(), Arc::clone(instance));
+                let answer = answer.map(|answer| Answer::Address(Box::new(answer)));
                 (Lane::Provider(instance.provider.clone()), answer.boxed())
             }
-            Step::Run(visit) => {
-                (Lane::Sessions, run(self.access.clone(), leader.clone(), visit).boxed())
+            Step::Run(script_run) => {
+                (Lane::Sessions, run(self.access.clone(), leader.clone(), script_run).boxed())
             }
         }
     }
 
-    /// Takes in an answer, and notes what a machine came to.
+    /// Processes the result of a call and updates the machine's setup progress.
     async fn conclude(
         &mut self,
         leader: &LeaderSession,
@@ -180,37 +185,38 @@ impl Bootstrapper {
         let now = leader.store().clock().now();
         let Some(set_up) = self.machines.get_mut(&id) else { return };
         let outcome = match answer {
-            Answer::Looked(answer) => set_up.looked(*answer, now),
+            Answer::Address(answer) => set_up.on_address(*answer, now),
             Answer::Ran(session) => set_up.answered(session, now),
-            Answer::NotAsked => {
+            Answer::Skipped => {
                 set_up.not_before = now + BUSY_PERIOD;
-                Outcome::GoesOn("this replica may not lead any more".to_owned())
+                Outcome::InProgress("this replica may no longer be the leader".to_owned())
             }
         };
         match outcome {
-            Outcome::GoesOn(reason) if reason.is_empty() => {}
-            Outcome::GoesOn(reason) => {
-                tracing::debug!(instance = %id, reason, "a machine is waited for");
+            Outcome::InProgress(reason) if reason.is_empty() => {}
+            Outcome::InProgress(reason) => {
+                tracing::debug!(instance = %id, reason, "waiting for the machine");
                 report.summary = format!("{id}: {reason}");
             }
-            Outcome::Again(problem) => {
-                tracing::info!(instance = %id, problem, "a set-up command is tried again");
+            Outcome::Retry(problem) => {
+                tracing::info!(instance = %id, problem, "retrying a setup command");
                 report.fail(format!("{id}: {problem}"));
             }
             Outcome::Done => {
-                tracing::info!(instance = %id, "a machine is set up");
+                tracing::info!(instance = %id, "machine setup finished");
                 report.steps += 1;
                 self.set_ups.set(&id, Progress::Done { at_ms: leader.now_ms() });
-                self.let_go(&id).await;
+                self.untrack(&id).await;
             }
             Outcome::Failed(reason) => {
-                tracing::warn!(instance = %id, reason, "a machine cannot be set up");
+                tracing::warn!(instance = %id, reason, "machine setup failed");
                 self.failed.insert(id, reason);
             }
         }
     }
 
-    /// Fails machines that cannot be set up; their termination follows. One whose agent has registered serves all the same.
+    /// Marks instances whose setup failed as failed, which leads to their termination. An instance
+    /// whose agent has already registered stays in service.
     async fn fail(&mut self, leader: &LeaderSession, report: &mut Report) {
         let fleet = leader.view().fleet;
         let (mut steps, mut served) = (Vec::new(), Vec::new());
@@ -222,11 +228,11 @@ impl Bootstrapper {
                 Some(_) | None => served.push((id.clone(), reason.clone())),
             }
         }
-        let _ = leader.carry_out(steps, report).await;
+        let _ = leader.apply_steps(steps, report).await;
         for (id, reason) in served {
             report.fail(format!("{id}: {reason}"));
             self.failed.remove(&id);
-            self.let_go(&id).await;
+            self.untrack(&id).await;
         }
     }
 }
@@ -241,7 +247,7 @@ fn fail(instance: &Instance, reason: &str) -> Kind {
     })
 }
 
-async fn look(
+async fn fetch_machine(
     providers: Arc<Providers>,
     leader: LeaderSession,
     instance: Arc<Instance>,
@@ -250,15 +256,15 @@ async fn look(
     let provider = provider.map_err(ProviderError::Unreachable)?;
     let Some(provider_ref) = &instance.provider_ref else { return Ok(None) };
     let answer = provider.acquire().await.get(provider_ref.as_str()).await;
-    provider.heed(answer)
+    provider.record_retry_after(answer)
 }
 
-async fn run(access: Arc<SshAccess>, leader: LeaderSession, visit: Visit) -> Answer {
+async fn run(access: Arc<SshAccess>, leader: LeaderSession, script_run: ScriptRun) -> Answer {
     if leader.check_lease().is_err() {
-        return Answer::NotAsked;
+        return Answer::Skipped;
     }
     leader.crash_point("set-up", "before");
-    let session = access.remote.run(&visit.target, &visit.script, visit.limit).await;
+    let session = access.remote.run(&script_run.target, &script_run.script, script_run.limit).await;
     leader.crash_point("set-up", "after");
     Answer::Ran(session)
 }
@@ -280,8 +286,8 @@ impl Controller for Bootstrapper {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let clock = leader.store().clock().clone();
-        self.take_up(leader, &mut report).await;
-        let until = clock.now() + PATIENCE;
+        self.sync_machines(leader, &mut report).await;
+        let until = clock.now() + PASS_TIMEOUT;
         loop {
             self.begin(leader, &leader.view().fleet, clock.now());
             let Ok(Some(answered)) = clock.timeout_at(until, self.calls.next()).await else {

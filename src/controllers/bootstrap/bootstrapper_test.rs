@@ -9,14 +9,15 @@ use crate::{
     testing::{Call, TestFleet, pool, spec},
 };
 
-/// Machines that answer as they are told; else each command ends well.
+/// Fake machines that return scripted session results. Without a scripted result, a command
+/// succeeds.
 #[derive(Default)]
 struct Machines {
     fault: Mutex<Option<String>>,
     answers: Mutex<Vec<Session>>,
-    /// Machines whose sessions never end.
+    /// IDs of the machines whose sessions hang forever.
     hanging: Mutex<Vec<String>>,
-    /// Whom commands were for, and the line that runs them.
+    /// The target and command line of each command that was run.
     ran: Mutex<Vec<(Target, String)>>,
 }
 
@@ -25,7 +26,7 @@ impl Machines {
         *self.answers.lock().unwrap() = answers.into_iter().collect();
     }
 
-    /// Machines and the commands that were run there, since the last time.
+    /// Returns the commands run since the last call, each as `instance: command`.
     fn take(&self) -> Vec<String> {
         let ran = std::mem::take(&mut *self.ran.lock().unwrap());
         ran.into_iter().map(|(target, command)| format!("{}: {command}", target.id)).collect()
@@ -60,7 +61,7 @@ fn lost() -> Session {
     Session::Lost { why: "Connection refused".to_owned(), has_begun: false }
 }
 
-/// After the script had begun.
+/// Returns a session whose connection was lost after the script started.
 fn cut_off() -> Session {
     Session::Lost { why: "Broken pipe".to_owned(), has_begun: true }
 }
@@ -78,14 +79,14 @@ fn with_commands(name: &str, commands: &[&str]) -> PoolSpec {
     PoolSpec { bootstrap: Some(bootstrap), ..pool(name, 0, 9) }
 }
 
-struct Scene {
+struct Fixture {
     world: TestFleet,
     machines: Arc<Machines>,
     set_ups: SetUps,
     bootstrapper: Bootstrapper,
 }
 
-/// A fleet with that pool, at providers of that type.
+/// Returns a fleet with `pool`, whose providers all have type `kind`.
 fn fleet_at(kind: &str, pool: PoolSpec) -> TestFleet {
     let mut fleet = spec(vec![pool]);
     let typed = |one: ProviderSpec| ProviderSpec { r#type: kind.to_owned(), ..one };
@@ -93,7 +94,7 @@ fn fleet_at(kind: &str, pool: PoolSpec) -> TestFleet {
     TestFleet::with_spec(fleet)
 }
 
-impl Scene {
+impl Fixture {
     fn new(commands: &[&str]) -> Self {
         Self::of(fleet_at("http", with_commands("a", commands)))
     }
@@ -103,7 +104,7 @@ impl Scene {
         let access = SshAccess::by(Arc::clone(&machines) as _, || "http://n:1".to_owned());
         let bootstrapper =
             Bootstrapper::new(Arc::clone(&world.providers), Arc::new(access), set_ups.clone());
-        world.cloud().tell_address("10.0.0.1");
+        world.cloud().set_address("10.0.0.1");
         Self { world, machines, set_ups, bootstrapper }
     }
 
@@ -117,7 +118,7 @@ impl Scene {
         self.world.reconcile(&mut self.bootstrapper)
     }
 
-    /// A pass a second.
+    /// Runs one pass per second for `seconds`.
     async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds {
             self.pass();
@@ -131,56 +132,52 @@ impl Scene {
     }
 }
 
-/// Without it machines would be paid for that nobody sets up, or be set up with another machine's name.
 #[tokio::test(flavor = "current_thread")]
-async fn commands_run_in_order_on_each_new_machine() {
-    let mut scene =
-        Scene::new(&["one {{.NodeID}} {{.Pool}} {{.Provider}}", "two {{.ControlPlane}}"]);
-    scene.world.bought("i1", "a");
-    scene.world.bought("i2", "a");
-    scene.world.running("i3", "a");
-    assert_eq!(scene.pass().steps, 2);
-    let mut ran = scene.machines.take();
+async fn setup_commands_run_in_order_on_each_new_machine() {
+    let mut fixture =
+        Fixture::new(&["one {{.NodeID}} {{.Pool}} {{.Provider}}", "two {{.ControlPlane}}"]);
+    fixture.world.launched("i1", "a");
+    fixture.world.launched("i2", "a");
+    fixture.world.running("i3", "a");
+    assert_eq!(fixture.pass().steps, 2);
+    let mut ran = fixture.machines.take();
     ran.sort();
     let one = |id: &str| [format!("{id}: 'one m-{id} a cloud'"), format!("{id}: 'two http://n:1'")];
     assert_eq!(ran, [one("i1"), one("i2")].concat());
-    scene.run(20).await;
-    assert_eq!(scene.machines.take(), [""; 0], "once is enough");
+    fixture.run(20).await;
+    assert_eq!(fixture.machines.take(), [""; 0], "commands must run only once");
 }
 
-/// Without it machines would be failed while they boot, or a lost connection would fail a machine.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_is_waited_for() {
-    let mut scene = Scene::new(&["one", "two"]);
-    scene.world.cloud().answer_sights([None, Some(navarch_provider::MachineState::Terminating)]);
-    scene.machines.answer([lost(), lost(), ended(0, ""), lost(), ended(0, "")]);
-    scene.world.bought("i1", "a");
-    scene.run(9).await;
-    assert_eq!(scene.machines.take(), [""; 0], "it has no address");
-    scene.run(30).await;
+async fn setup_waits_for_address_and_retries_failed_connections() {
+    let mut fixture = Fixture::new(&["one", "two"]);
+    fixture.world.cloud().script_lookups([None, Some(navarch_provider::MachineState::Terminating)]);
+    fixture.machines.answer([lost(), lost(), ended(0, ""), lost(), ended(0, "")]);
+    fixture.world.launched("i1", "a");
+    fixture.run(9).await;
+    assert_eq!(fixture.machines.take(), [""; 0], "the machine has no address yet");
+    fixture.run(30).await;
     let (one, two) = ("i1: one", "i1: two");
-    assert_eq!(scene.machines.take(), [one, one, one, two, two]);
-    assert!(scene.set_ups.is_done(&scene.world.instance("i1").id));
+    assert_eq!(fixture.machines.take(), [one, one, one, two, two]);
+    assert!(fixture.set_ups.is_done(&fixture.world.instance("i1").id));
 }
 
-/// Without it whoever pays for a machine that does not come up would have to find out why on the machine.
 #[tokio::test(flavor = "current_thread")]
-async fn a_command_that_fails_again_and_again_fails_the_machine_and_says_why() {
-    let mut scene = Scene::new(&["one", "apt-get install x --token abc"]);
-    scene.world.bought("i1", "a");
+async fn repeatedly_failing_command_fails_instance_with_redacted_output() {
+    let mut fixture = Fixture::new(&["one", "apt-get install x --token abc"]);
+    fixture.world.launched("i1", "a");
     let bad = || ended(100, "E: \u{1b}[1mno package x\npassword=abc\n");
-    scene.machines.answer([ended(0, ""), bad(), bad(), bad()]);
-    scene.run(29).await;
-    assert!(scene.state("i1").starts_with("pending_registration"), "{}", scene.state("i1"));
-    scene.run(5).await;
+    fixture.machines.answer([ended(0, ""), bad(), bad(), bad()]);
+    fixture.run(29).await;
+    assert!(fixture.state("i1").starts_with("pending_registration"), "{}", fixture.state("i1"));
+    fixture.run(5).await;
     let reason = "set-up command 2 of 2 (apt-get) ended with exit status 100, 3 times: E: no package x; password=***";
-    assert_eq!(scene.state("i1"), format!("failed: {reason}"));
-    assert_eq!(scene.machines.take().len(), 4);
+    assert_eq!(fixture.state("i1"), format!("failed: {reason}"));
+    assert_eq!(fixture.machines.take().len(), 4);
 }
 
-/// Without it a machine that hangs would be paid for for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn each_wait_has_its_limit() {
+async fn command_ssh_and_address_timeouts_each_fail_the_instance() {
     let late = Session::Ended("\nnavarch-set-up: ended 137 300\nbegun\n".to_owned());
     for (answers, address, after_s, reason) in [
         (
@@ -199,149 +196,155 @@ async fn each_wait_has_its_limit() {
             vec![],
             "-oProxyCommand=x",
             900,
-            "cloud told no address of the machine within 900 s (ip_wait_timeout): the machine at \"-oProxyCommand=x\" is running",
+            "cloud reported no address for the machine within 900 s (ip_wait_timeout): the \
+             machine at \"-oProxyCommand=x\" is running",
         ),
     ] {
-        let mut scene = Scene::new(&["one"]);
-        scene.world.cloud().tell_address(address);
-        scene.machines.answer(answers);
-        scene.world.bought("i1", "a");
-        scene.run(after_s - 1).await;
-        assert!(after_s < 9 || scene.state("i1").starts_with("pending"), "{}", scene.state("i1"));
-        scene.run(10).await;
-        assert_eq!(scene.state("i1"), format!("failed: {reason}"));
+        let mut fixture = Fixture::new(&["one"]);
+        fixture.world.cloud().set_address(address);
+        fixture.machines.answer(answers);
+        fixture.world.launched("i1", "a");
+        fixture.run(after_s - 1).await;
+        assert!(
+            after_s < 9 || fixture.state("i1").starts_with("pending"),
+            "{}",
+            fixture.state("i1")
+        );
+        fixture.run(10).await;
+        assert_eq!(fixture.state("i1"), format!("failed: {reason}"));
     }
 }
 
-/// Without it a long command would fail because its connection was lost twice, or one that restarts its machine would be run for ever.
+/// The limit stops a command that reboots its machine from being retried forever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_command_outlives_lost_connections() {
-    let mut scene = Scene::new(&["one"]);
-    scene.world.bought("i1", "a");
+async fn command_is_retried_after_lost_connection_up_to_ten_times() {
+    let mut fixture = Fixture::new(&["one"]);
+    fixture.world.launched("i1", "a");
     let reboot = || std::iter::once(cut_off()).chain((0..100).map(|_| lost()));
-    scene.machines.answer((0..9).flat_map(|_| reboot()));
-    scene.run(5_000).await;
-    assert!(scene.set_ups.is_done(&scene.world.instance("i1").id), "{}", scene.state("i1"));
+    fixture.machines.answer((0..9).flat_map(|_| reboot()));
+    fixture.run(5_000).await;
+    assert!(fixture.set_ups.is_done(&fixture.world.instance("i1").id), "{}", fixture.state("i1"));
 
-    scene.world.bought("i2", "a");
-    scene.machines.answer((0..10).map(|_| cut_off()));
-    scene.run(60).await;
+    fixture.world.launched("i2", "a");
+    fixture.machines.answer((0..10).map(|_| cut_off()));
+    fixture.run(60).await;
     let reason = "set-up command 1 of 1 (one) lost its connection 10 times: Broken pipe";
-    assert_eq!(scene.state("i2"), format!("failed: {reason}"));
+    assert_eq!(fixture.state("i2"), format!("failed: {reason}"));
 }
 
-/// Without it one machine that hangs would keep a whole pool from coming up.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_hangs_holds_up_nobody() {
-    let mut scene = Scene::new(&["one"]);
+async fn hung_machine_does_not_block_setup_of_others() {
+    let mut fixture = Fixture::new(&["one"]);
     for id in ["i1", "i2", "i3"] {
-        scene.world.bought(id, "a");
+        fixture.world.launched(id, "a");
     }
-    scene.machines.hanging.lock().unwrap().push("i1".to_owned());
-    let leader = scene.world.leader(NAME);
+    fixture.machines.hanging.lock().unwrap().push("i1".to_owned());
+    let leader = fixture.world.leader(NAME);
     let (report, ()) = tokio::join!(
-        scene.bootstrapper.reconcile(&leader),
-        scene.world.advance(PATIENCE.as_secs())
+        fixture.bootstrapper.reconcile(&leader),
+        fixture.world.advance(PASS_TIMEOUT.as_secs())
     );
     assert_eq!(report.steps, 2);
-    scene.world.bought("i4", "a");
+    fixture.world.launched("i4", "a");
     let (report, ()) = tokio::join!(
-        scene.bootstrapper.reconcile(&leader),
-        scene.world.advance(PATIENCE.as_secs())
+        fixture.bootstrapper.reconcile(&leader),
+        fixture.world.advance(PASS_TIMEOUT.as_secs())
     );
     assert_eq!(report.steps, 1);
-    assert_eq!(scene.machines.take().len(), 4, "one session a machine");
+    assert_eq!(fixture.machines.take().len(), 4, "each machine must have one session");
 }
 
-/// Without it a replica that was cut off would run commands beside the new leader.
 #[tokio::test(flavor = "current_thread")]
-async fn a_leader_without_a_quorum_runs_nothing() {
-    let mut scene = Scene::new(&["one"]);
-    scene.world.bought("i1", "a");
-    let leader = scene.world.leader(NAME);
+async fn leader_without_confirmed_lease_runs_no_setup_commands() {
+    let mut fixture = Fixture::new(&["one"]);
+    fixture.world.launched("i1", "a");
+    let leader = fixture.world.leader(NAME);
     leader.end();
-    scene.bootstrapper.reconcile(&leader).now_or_never().expect("the pass waits");
-    assert_eq!(scene.machines.take(), [""; 0]);
+    fixture
+        .bootstrapper
+        .reconcile(&leader)
+        .now_or_never()
+        .expect("the pass did not complete immediately");
+    assert_eq!(fixture.machines.take(), [""; 0]);
 }
 
-/// Without it machines would be bought that nobody can set up.
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_without_a_key_is_held_and_says_why() {
-    let mut scene = Scene::new(&["one"]);
-    *scene.machines.fault.lock().unwrap() =
+async fn missing_ssh_key_blocks_setup_and_is_reported() {
+    let mut fixture = Fixture::new(&["one"]);
+    *fixture.machines.fault.lock().unwrap() =
         Some("ssh_private_key_path: key is not there".to_owned());
-    let access = SshAccess::by(Arc::clone(&scene.machines) as _, String::new);
-    let fleet = scene.world.fleet();
+    let access = SshAccess::by(Arc::clone(&fixture.machines) as _, String::new);
+    let fleet = fixture.world.fleet();
     let fault = access.fault(&fleet, fleet.pool_spec("a").unwrap()).unwrap();
     assert_eq!(fault, "new machines could not be set up: ssh_private_key_path: key is not there");
 
-    // One that another leader bought is failed when its time is over, and says why.
-    scene.world.bought("i1", "a");
-    assert_eq!(scene.pass().failed, 1);
-    assert_eq!(scene.machines.take(), [""; 0]);
-    let mut stale = scene.stale_instances();
-    scene.world.advance(60).await;
-    assert_eq!(scene.world.reconcile(&mut stale).steps, 0);
-    scene.world.advance(600).await;
-    assert_eq!(scene.world.reconcile(&mut stale).steps, 1);
+    // An instance launched by a previous leader fails at the registration timeout, with the key
+    // error as its reason.
+    fixture.world.launched("i1", "a");
+    assert_eq!(fixture.pass().failed, 1);
+    assert_eq!(fixture.machines.take(), [""; 0]);
+    let mut stale = fixture.stale_instances();
+    fixture.world.advance(60).await;
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 0);
+    fixture.world.advance(600).await;
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 1);
     assert_eq!(
-        scene.state("i1"),
+        fixture.state("i1"),
         format!(
             "failed: no agent registered within 600 s of cloud reporting it as running; {fault}"
         )
     );
 }
 
-/// Without it a machine would be given back in the middle of its set-up, or kept for ever after it.
 #[tokio::test(flavor = "current_thread")]
-async fn the_wait_for_an_agent_begins_after_the_last_command() {
-    let mut scene = Scene::new(&["one"]);
-    scene.machines.answer((0..112).map(|_| lost()));
-    scene.world.bought("i1", "a");
-    scene.run(560).await;
-    let mut stale = scene.stale_instances();
-    scene.world.advance(50).await;
-    assert_eq!(scene.world.reconcile(&mut stale).steps, 0, "it is being set up");
-    scene.pass();
-    assert!(scene.set_ups.is_done(&scene.world.instance("i1").id));
-    scene.world.advance(599).await;
-    assert_eq!(scene.world.reconcile(&mut stale).steps, 0);
-    scene.world.advance(1).await;
-    assert_eq!(scene.world.reconcile(&mut stale).steps, 1);
+async fn registration_timeout_starts_after_last_setup_command() {
+    let mut fixture = Fixture::new(&["one"]);
+    fixture.machines.answer((0..112).map(|_| lost()));
+    fixture.world.launched("i1", "a");
+    fixture.run(560).await;
+    let mut stale = fixture.stale_instances();
+    fixture.world.advance(50).await;
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 0, "setup is still in progress");
+    fixture.pass();
+    assert!(fixture.set_ups.is_done(&fixture.world.instance("i1").id));
+    fixture.world.advance(599).await;
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 0);
+    fixture.world.advance(1).await;
+    assert_eq!(fixture.world.reconcile(&mut stale).steps, 1);
     assert!(
-        scene.state("i1").contains("within 600 s of its last set-up command"),
+        fixture.state("i1").contains("within 600 s of its last set-up command"),
         "{}",
-        scene.state("i1")
+        fixture.state("i1")
     );
 }
 
-/// Without it the addresses that simulated machines make up would be called, which may be somebody's.
+/// Simulated machines have made-up addresses that may belong to real hosts.
 #[tokio::test(flavor = "current_thread")]
-async fn simulated_machines_are_left_alone() {
+async fn setup_is_skipped_for_simulated_machines() {
     let pool = PoolSpec { min_nodes: 1, ..with_commands("a", &["one"]) };
-    let mut scene = Scene::of(fleet_at("fake", pool));
-    let mut provisioner = Provisioner::new(Arc::clone(&scene.world.providers));
-    assert_eq!(scene.world.reconcile(&mut provisioner).steps, 2);
-    scene.world.cloud().take_calls();
-    scene.run(3).await;
-    assert_eq!(scene.world.cloud().take_calls(), Vec::<Call>::new());
-    assert_eq!(scene.machines.take(), [""; 0]);
+    let mut fixture = Fixture::of(fleet_at("fake", pool));
+    let mut provisioner = Provisioner::new(Arc::clone(&fixture.world.providers));
+    assert_eq!(fixture.world.reconcile(&mut provisioner).steps, 2);
+    fixture.world.cloud().take_calls();
+    fixture.run(3).await;
+    assert_eq!(fixture.world.cloud().take_calls(), Vec::<Call>::new());
+    assert_eq!(fixture.machines.take(), [""; 0]);
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn set_up_timeouts_do_not_run_while_the_machine_boots() {
+async fn setup_timeouts_do_not_run_while_machine_boots() {
     let booting = Some(navarch_provider::MachineState::Provisioning);
-    // With and without an address: some clouds assign it before the boot ends.
+    // Both cases are tested because some clouds assign an address before the boot finishes.
     for address in ["10.0.0.1", ""] {
-        let mut scene = Scene::new(&["one"]);
-        scene.world.cloud().tell_address(address);
-        scene.world.cloud().answer_sights([booting; 999]);
-        scene.machines.answer((0..999).map(|_| lost()));
-        scene.world.bought("i1", "a");
-        scene.run(2_690).await;
-        assert!(scene.state("i1").starts_with("pending"), "{}", scene.state("i1"));
-        scene.run(20).await;
-        let state = scene.state("i1");
+        let mut fixture = Fixture::new(&["one"]);
+        fixture.world.cloud().set_address(address);
+        fixture.world.cloud().script_lookups([booting; 999]);
+        fixture.machines.answer((0..999).map(|_| lost()));
+        fixture.world.launched("i1", "a");
+        fixture.run(2_690).await;
+        assert!(fixture.state("i1").starts_with("pending"), "{}", fixture.state("i1"));
+        fixture.run(20).await;
+        let state = fixture.state("i1");
         assert!(state.starts_with("failed: cloud still reports it as booting 2700 s"), "{state}");
     }
 }

@@ -1,4 +1,4 @@
-//! Why `ssh` would not use a private key. Its content is never told.
+//! Checks that `ssh` can use a private key file. Errors never include the file's contents.
 
 use std::{
     env, fs,
@@ -9,19 +9,20 @@ use std::{
 
 use base64::{Engine as _, prelude::BASE64_STANDARD_NO_PAD};
 
-/// Bytes of a file that show what it is.
+/// Number of leading bytes read to identify the key format.
 const HEAD: u64 = 512;
-/// How OpenSSH's own format begins, before the length and the name of the cipher.
+/// The magic prefix of the OpenSSH private key format, which precedes the cipher name and its
+/// length.
 const OPENSSH: &[u8] = b"openssh-key-v1\0";
 
-/// The file that `path` means: `~/` is the home of the replica's user.
+/// Expands a leading `~/` in `path` to the home directory of the replica's user.
 pub(super) fn located(path: &str) -> PathBuf {
     let home =
         path.strip_prefix("~/").and_then(|rest| Some(Path::new(&env::var_os("HOME")?).join(rest)));
     home.unwrap_or_else(|| PathBuf::from(path))
 }
 
-/// Why the key at `path` cannot be used, and what to do; none: it looks well.
+/// Returns why the key at `path` is unusable and how to fix it, or `None` if the key appears valid.
 pub(super) fn fault(path: &Path) -> Option<String> {
     let shown = path.display();
     let head = match head(path) {
@@ -62,12 +63,13 @@ fn head(path: &Path) -> io::Result<Vec<u8>> {
     Ok(head)
 }
 
-/// The mode of a file that `ssh` refuses for it: it asks that of its own user's files alone.
+/// Returns the file's mode if `ssh` would reject it as too permissive. `ssh` checks only files
+/// owned by the current user.
 fn open_to_others(path: &Path) -> Option<u32> {
     let metadata = fs::metadata(path).ok()?;
     let mode = metadata.mode() & 0o777;
-    let own = metadata.uid() == rustix::process::getuid().as_raw();
-    (own && mode & 0o077 != 0).then_some(mode)
+    let is_owner = metadata.uid() == rustix::process::getuid().as_raw();
+    (is_owner && mode & 0o077 != 0).then_some(mode)
 }
 
 fn has_passphrase(head: &str) -> bool {
@@ -76,7 +78,7 @@ fn has_passphrase(head: &str) -> bool {
     }
     let body: String = head.lines().skip(1).flat_map(str::chars).take(40).collect();
     let Ok(bytes) = BASE64_STANDARD_NO_PAD.decode(body) else { return false };
-    // The cipher's name follows its length, which has four bytes.
+    // The cipher name follows a four-byte length field.
     bytes.strip_prefix(OPENSSH).and_then(|rest| rest.get(4..8)).is_some_and(|name| name != b"none")
 }
 
@@ -92,29 +94,29 @@ mod tests {
         assert!(keygen.status().unwrap().success());
     }
 
-    /// Without it machines would be bought that nobody can set up.
     #[test]
-    fn a_key_that_ssh_refuses_is_told_of_before() {
+    fn unusable_ssh_keys_are_detected_before_use() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
-        let told = |name: &str| fault(&path(name)).unwrap_or_default();
-        assert!(told("none").contains("none is not there; each replica"), "{}", told("none"));
+        let message = |name: &str| fault(&path(name)).unwrap_or_default();
+        assert!(message("none").contains("none is not there; each replica"), "{}", message("none"));
         assert!(fault(folder.path()).unwrap().contains("cannot be read (Is a directory"));
         fs::write(path("text"), "hello").unwrap();
         fs::set_permissions(path("text"), fs::Permissions::from_mode(0o640)).unwrap();
         assert!(
-            told("text").contains("text has mode 0640") && told("text").contains("`chmod 600 /")
+            message("text").contains("text has mode 0640")
+                && message("text").contains("`chmod 600 /")
         );
         fs::set_permissions(path("text"), fs::Permissions::from_mode(0o600)).unwrap();
-        assert!(told("text").contains("text is no private key"));
+        assert!(message("text").contains("text is no private key"));
         if Command::new("ssh-keygen").arg("-?").output().is_err() {
             return;
         }
         keygen(&["-N", ""], &path("good"));
         assert_eq!(fault(&path("good")), None);
         keygen(&["-N", "secret"], &path("locked"));
-        assert!(told("locked").contains("has a passphrase"), "{}", told("locked"));
+        assert!(message("locked").contains("has a passphrase"), "{}", message("locked"));
         fs::set_permissions(path("good.pub"), fs::Permissions::from_mode(0o600)).unwrap();
-        assert!(told("good.pub").contains("is a public key"));
+        assert!(message("good.pub").contains("is a public key"));
     }
 }

@@ -1,21 +1,21 @@
-//! Setting up new machines over SSH: the commands that a pool's `setup_commands` name.
+//! Runs a pool's `setup_commands` on new machines over SSH.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `told` | what may be told of a command and its output |
-//! | `key_file` | why `ssh` would not use a private key |
-//! | `script` | the script that runs one command on a machine, and its answer |
+//! | `redaction` | removes secrets from commands and their output before reporting |
+//! | `key_file` | checks that `ssh` can use a private key |
+//! | `script` | builds the script that runs one command, and parses its result |
 //! | `ssh` | `Ssh`: runs scripts on machines with the system's `ssh` |
-//! | `access` | `SshAccess`: how this replica sets up machines, and why it cannot |
-//! | `set_ups` | `SetUps`: how far the set-up of each machine is, for other controllers |
-//! | `set_up` | `SetUp`: the set-up of one machine, step by step |
-//! | `bootstrapper` | controller: machines of pools with set-up commands are set up |
+//! | `access` | `SshAccess`: this replica's SSH client and its preflight checks |
+//! | `set_ups` | `SetUps`: each machine's setup progress, shared with other controllers |
+//! | `set_up` | `SetUp`: the setup state machine of one machine |
+//! | `bootstrapper` | the controller that runs the setup commands |
 
 pub(super) mod access;
 pub(super) mod bootstrapper;
 mod key_file;
+mod redaction;
 mod script;
 mod set_up;
 pub(super) mod set_ups;
 mod ssh;
-mod told;

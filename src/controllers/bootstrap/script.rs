@@ -1,67 +1,70 @@
-//! The script that runs one set-up command on a machine.
+//! The shell script that runs one setup command on a machine.
 //!
-//! It leaves a marker for each command that ended well, in a folder of the order that bought the machine, so that a leader that
-//! asks again learns of it. An image that was made of such a machine has the markers of another order, which count for nothing.
+//! The script writes a marker file for each successful command, so that a new leader does not run
+//! the command again. Markers are stored per instance ID, so those inherited through a machine
+//! image are ignored.
 
 use std::fmt::Write as _;
 
 use navarch_config::quoted;
 
-/// How the line of the answer begins; what comes before it is the login shell's.
+/// Prefix of the script's result line. Any output before it comes from the login shell.
 const ANSWER: &str = "navarch-set-up:";
-/// The line that shows that a machine let us in, whatever became of the connection later.
+/// The line that the script prints first. It shows that login succeeded, even if the connection is
+/// lost later.
 const GREETING: &str = "navarch-set-up begins";
-/// Bytes of a command's output that are fetched.
-const MOST_OUTPUT: usize = 4_096;
-/// How `timeout` ends what it kills, seen by a shell.
+/// Maximum number of bytes of a command's output to fetch.
+const MAX_OUTPUT_BYTES: usize = 4_096;
+/// The exit status that a shell reports when `timeout` kills a command with SIGKILL.
 const KILLED: i32 = 137;
 
-/// One command of a pool, as a machine is to run it.
+/// One of a pool's setup commands, rendered for a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Command {
-    /// The id of the order that bought the machine.
+    /// The ID of the machine's instance.
     pub(super) order: String,
-    /// The name of its marker.
+    /// The name of the command's marker file.
     pub(super) marker: String,
-    /// Its place in the list, from 1 on.
+    /// The command's position in `setup_commands`, starting at 1.
     pub(super) number: usize,
     pub(super) text: String,
-    /// Seconds that it may take.
+    /// The command's timeout, in seconds.
     pub(super) limit_s: u64,
 }
 
-/// What came of a command.
+/// The result of a setup command.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Ended {
-    /// Now, or when an earlier leader asked.
-    Well,
-    /// It was killed because it took too long.
-    Late {
+pub(super) enum CommandResult {
+    /// The command succeeded, in this session or an earlier one.
+    Succeeded,
+    /// The command was killed because it timed out.
+    TimedOut {
         output: String,
     },
     Failed {
         status: i32,
         output: String,
     },
-    /// The machine lacks something that it takes, in words.
+    /// The command could not be started, for the given reason, such as a missing tool.
     NotRun(String),
 }
 
-/// The name of the marker of `commands[index]`. It follows from the text of the configuration, since variables may differ from
-/// leader to leader, and from how often that text came before.
+/// Returns the marker name for `commands[index]`: a hash of the unrendered template and the number
+/// of identical earlier commands. The template is used because variables can differ between
+/// leaders.
 pub(super) fn marker(commands: &[String], index: usize) -> String {
     let before = commands[..index].iter().filter(|one| **one == commands[index]).count();
     let hash = blake3::hash(commands[index].as_bytes()).to_hex();
     format!("{}-{before}", &hash[..16])
 }
 
-/// What it does, in the order of the lines:
+/// Builds the script that runs `command`.
 ///
-/// - All of it is read before any of it runs, since a lost connection may cut it off.
-/// - A lock keeps a second leader waiting while the command of the first one still runs. The command itself does not get the lock:
-///   what it leaves in the background would keep it.
-/// - The command runs in the login shell, as the first Navarch ran it. Its output goes to a file, so that nothing it leaves in
-///   the background holds the session.
+/// - The whole script is read before it runs, because a lost connection may truncate it.
+/// - A lock makes a new leader wait while the previous leader's command is still running. The
+///   command does not inherit the lock, because its background processes would keep holding it.
+/// - The command runs in the login shell, as in the Go implementation. Its output goes to a file,
+///   so that background processes do not keep the SSH session open.
 pub(super) fn script(command: &Command) -> String {
     let Command { order, marker, number, text, limit_s } = command;
     let (order, text) = (quoted(&file_name(order)), quoted(text));
@@ -92,7 +95,7 @@ status=$?
 took=$(($(date +%s) - begun))
 [ "$status" = 0 ] && echo "command {number} of order "{order} >"$dir/{marker}.done"
 printf '\n{ANSWER} %s\n' "ended $status $took"
-tail -c {MOST_OUTPUT} "$log"
+tail -c {MAX_OUTPUT_BYTES} "$log"
 exit 0
 "#
     );
@@ -100,32 +103,32 @@ exit 0
     script
 }
 
-/// An id as the name of a file.
+/// Converts an ID into a safe file name.
 pub(super) fn file_name(id: &str) -> String {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || "-_".contains(letter);
     id.chars().map(|letter| if plain(letter) { letter } else { '_' }).collect()
 }
 
-/// Whether the script began.
+/// Returns whether `output` shows that the script started.
 pub(super) fn has_begun(output: &str) -> bool {
     output.contains(GREETING)
 }
 
-/// What the script said; none: it did not run to its end.
-pub(super) fn read(output: &str, limit_s: u64) -> Option<Ended> {
+/// Parses the script's output. Returns `None` if the script did not run to completion.
+pub(super) fn read(output: &str, limit_s: u64) -> Option<CommandResult> {
     let (_, answer) = output.split_once(&format!("\n{ANSWER} "))?;
     let (line, rest) = answer.split_once('\n')?;
     if let Some(reason) = line.strip_prefix("no ") {
-        return Some(Ended::NotRun(reason.to_owned()));
+        return Some(CommandResult::NotRun(reason.to_owned()));
     }
     let mut numbers = line.strip_prefix("ended ")?.split(' ');
     let status: i32 = numbers.next()?.parse().ok()?;
     let took_s: u64 = numbers.next()?.parse().ok()?;
     let output = rest.to_owned();
     Some(match status {
-        0 => Ended::Well,
-        KILLED if took_s >= limit_s => Ended::Late { output },
-        _ => Ended::Failed { status, output },
+        0 => CommandResult::Succeeded,
+        KILLED if took_s >= limit_s => CommandResult::TimedOut { output },
+        _ => CommandResult::Failed { status, output },
     })
 }
 

@@ -17,7 +17,7 @@ fn command(text: &str) -> Command {
     }
 }
 
-fn run(home: &Path, command: &Command) -> Ended {
+fn run(home: &Path, command: &Command) -> CommandResult {
     let mut shell = Program::new("sh");
     shell.arg("-s").env("HOME", home).env("SHELL", "/bin/sh").current_dir(home);
     let mut child = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
@@ -27,44 +27,48 @@ fn run(home: &Path, command: &Command) -> Ended {
     read(&output, command.limit_s).unwrap_or_else(|| panic!("{output}"))
 }
 
-/// Without it a new leader would run a command again that ended well, such as one that formats a disk.
+/// A new leader must not repeat a command that succeeded, such as one that formats a disk.
 #[test]
-fn what_ended_well_is_not_run_again() {
+fn successful_command_runs_only_once_per_instance() {
     let home = tempfile::tempdir().unwrap();
     let good = command("echo \"it's $HOME\" >>ran");
-    assert_eq!([run(home.path(), &good), run(home.path(), &good)], [Ended::Well, Ended::Well]);
+    assert_eq!(
+        [run(home.path(), &good), run(home.path(), &good)],
+        [CommandResult::Succeeded, CommandResult::Succeeded]
+    );
     let ran = std::fs::read_to_string(home.path().join("ran")).unwrap();
     assert_eq!(ran, format!("it's {}\n", home.path().display()));
     let other = Command { order: "i2".to_owned(), ..good };
-    assert_eq!(run(home.path(), &other), Ended::Well);
+    assert_eq!(run(home.path(), &other), CommandResult::Succeeded);
     assert_eq!(std::fs::read_to_string(home.path().join("ran")).unwrap().lines().count(), 2);
 }
 
-/// Without it nobody would learn why a machine does not come up.
 #[test]
-fn a_failure_is_told_and_the_command_run_again() {
+fn failed_command_reports_output_and_can_be_rerun() {
     let home = tempfile::tempdir().unwrap();
     let bad = command("cat; echo no such package >&2; test -e ok || { touch ok; exit 255; }");
     let output = "no such package\n".to_owned();
-    assert_eq!(run(home.path(), &bad), Ended::Failed { status: 255, output });
-    assert_eq!(run(home.path(), &bad), Ended::Well);
+    assert_eq!(run(home.path(), &bad), CommandResult::Failed { status: 255, output });
+    assert_eq!(run(home.path(), &bad), CommandResult::Succeeded);
 }
 
-/// Without it a command that hangs would run for ever, and one that starts an agent would hold the session.
 #[test]
-fn a_command_ends_at_its_limit_and_what_it_leaves_behind_holds_nobody() {
+fn command_is_killed_at_timeout_and_background_jobs_do_not_block() {
     let home = tempfile::tempdir().unwrap();
     let slow = Command { limit_s: 1, ..command("echo begun; sleep 30") };
-    assert_eq!(run(home.path(), &slow), Ended::Late { output: "begun\n".to_owned() });
+    assert_eq!(run(home.path(), &slow), CommandResult::TimedOut { output: "begun\n".to_owned() });
     let agent = command("sleep 5 &");
-    assert_eq!(run(home.path(), &agent), Ended::Well);
+    assert_eq!(run(home.path(), &agent), CommandResult::Succeeded);
     let next = Command { limit_s: 1, ..command("true") };
-    assert_eq!(run(home.path(), &next), Ended::Well, "the lock is free");
+    assert_eq!(
+        run(home.path(), &next),
+        CommandResult::Succeeded,
+        "the lock must have been released"
+    );
 }
 
-/// Without it equal commands would count as one, or another leader's variables would have all of them run again.
 #[test]
-fn markers_tell_commands_apart() {
+fn repeated_commands_get_distinct_stable_markers() {
     let commands = ["a", "b", "a"].map(str::to_owned);
     let markers = [0, 1, 2].map(|index| marker(&commands, index));
     assert_eq!(&markers[0][..16], &markers[2][..16]);
@@ -72,16 +76,18 @@ fn markers_tell_commands_apart() {
     assert_eq!(marker(&["b".to_owned()], 0), markers[1]);
 }
 
-/// Without it the greeting of a login shell would be taken for the answer, or half an answer for a whole one.
 #[test]
-fn answers_are_read_after_greetings() {
-    assert_eq!(read("hi\nnavarch-set-up: ended 0 3\n", 5), Some(Ended::Well));
+fn result_parser_skips_login_banner_and_rejects_partial_lines() {
+    assert_eq!(read("hi\nnavarch-set-up: ended 0 3\n", 5), Some(CommandResult::Succeeded));
     assert_eq!(
         read("\nnavarch-set-up: ended 137 3\nx", 5),
-        Some(Ended::Failed { status: 137, output: "x".to_owned() }),
-        "killed by somebody else"
+        Some(CommandResult::Failed { status: 137, output: "x".to_owned() }),
+        "SIGKILL before the time limit is not a timeout"
     );
-    assert_eq!(read("\nnavarch-set-up: no flock\n", 5), Some(Ended::NotRun("flock".to_owned())));
+    assert_eq!(
+        read("\nnavarch-set-up: no flock\n", 5),
+        Some(CommandResult::NotRun("flock".to_owned()))
+    );
     for broken in ["", "hi", "\nnavarch-set-up: ended 0 3", "\nnavarch-set-up: ended x 3\n"] {
         assert_eq!(read(broken, 5), None, "{broken}");
     }

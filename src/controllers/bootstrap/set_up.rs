@@ -7,77 +7,81 @@ use navarch_provider::{Machine, MachineState, ProviderError};
 
 use super::{
     access::SshAccess,
-    script::{self, Command, Ended},
+    redaction::{last_lines, program},
+    script::{self, Command, CommandResult},
     set_ups::still_booting,
     ssh::{Session, Target},
-    told::{last_lines, program},
 };
 
-/// Between two looks for an address, and between two attempts to reach a machine.
-const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// How often a command is run that fails, and the pause before the second time; the next one is twice as long.
+/// Interval between polls for a machine's address, and between connection attempts.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Maximum number of attempts for a failing command. The retry delay starts at `FIRST_PAUSE` and
+/// doubles.
 const ATTEMPTS: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(10);
-/// How often the connection of one command may be lost: it may restart the machine each time.
+/// Number of lost connections after which a command fails. The limit exists because the command may
+/// reboot the machine on every run.
 const LOSSES: u32 = 10;
-/// What a session may take beside its command: to connect, to say what happened, and the lock.
+/// Extra time that an SSH session gets, beyond its command, for connecting, locking and reporting
+/// the result.
 const SESSION_SLACK: Duration = Duration::from_secs(30);
 
-/// The set-up of one machine: what comes next, from what came before.
+/// The state machine for one machine's setup.
 pub(super) struct SetUp {
     pub(super) instance: Arc<Instance>,
     bootstrap: Bootstrap,
-    /// Where SSH listens, once the provider says so.
+    /// The SSH host and port, once the provider has reported them.
     address: Option<(String, u16)>,
-    /// Since when the machine has no address, or has let nobody in.
+    /// When the current wait for an address or for an SSH login started.
     silent_since: Instant,
-    /// Whether the provider last reported the machine as booting. The waits for an address and for SSH start after that.
+    /// Whether the provider last reported the machine as booting. The address and SSH timeouts
+    /// start after the boot.
     is_booting: bool,
     boot_limit: BootLimit,
-    /// It has let us in before.
+    /// Whether an SSH login has succeeded before.
     is_known: bool,
-    /// Commands that ended well.
+    /// Number of commands that have succeeded.
     done: usize,
-    /// Times that the present one failed, and that its connection was lost.
+    /// Number of failures of the current command. `losses` counts its lost connections.
     failures: u32,
     losses: u32,
     pub(super) not_before: Instant,
 }
 
-/// How long a machine may boot in all, and when that time ends.
+/// A machine's boot timeout and the instant at which it expires.
 #[derive(Clone, Copy)]
 pub(super) struct BootLimit {
     pub(super) length: Duration,
     pub(super) ends: Instant,
 }
 
-/// What is to be done next for a machine.
+/// The next setup action for a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Ask the provider where it is.
-    Look,
-    /// Run a script on it.
-    Run(Visit),
+    /// Query the provider for the machine's address.
+    QueryAddress,
+    /// Run a script on the machine.
+    Run(ScriptRun),
 }
 
-/// A script for a machine.
+/// A script to run over SSH, with its target and timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Visit {
+pub(super) struct ScriptRun {
     pub(super) target: Target,
     pub(super) script: String,
     pub(super) limit: Duration,
 }
 
-/// What an answer means for the whole.
+/// The state of a machine's setup after a step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// It goes on. What it waits for, in words; empty: nothing.
-    GoesOn(String),
-    /// A command came to nothing, and is tried again.
-    Again(String),
-    /// All commands have ended well.
+    /// Setup is in progress. The string describes what it is waiting for, and may be empty.
+    InProgress(String),
+    /// A command failed and will be retried.
+    Retry(String),
+    /// All commands have succeeded.
     Done,
-    /// The machine is of no use, and why.
+    /// Setup failed permanently, for the given reason.
     Failed(String),
 }
 
@@ -103,9 +107,9 @@ impl SetUp {
         }
     }
 
-    /// What comes next, or why nothing can.
+    /// Returns the next step, or an error if the next command cannot be rendered.
     pub(super) fn next(&self, access: &SshAccess, now: Instant) -> Result<Step, String> {
-        let Some((host, port)) = self.address.clone() else { return Ok(Step::Look) };
+        let Some((host, port)) = self.address.clone() else { return Ok(Step::QueryAddress) };
         let spec = &self.bootstrap;
         let left = self.ssh_timeout().saturating_sub(now.since(self.silent_since));
         let connect_timeout = Duration::from_millis(spec.ssh_connect_timeout_ms).min(left);
@@ -126,18 +130,19 @@ impl SetUp {
             text,
             limit_s: self.limit_s(),
         };
-        // An earlier leader's command may have to end first.
+        // The limit is doubled because a command started by the previous leader may have to finish
+        // first.
         let limit = connect_timeout + Duration::from_secs(2 * command.limit_s) + SESSION_SLACK;
-        Ok(Step::Run(Visit { target, script: script::script(&command), limit }))
+        Ok(Step::Run(ScriptRun { target, script: script::script(&command), limit }))
     }
 
-    /// The provider said where the machine is.
-    pub(super) fn looked(
+    /// Handles the provider's response to a query for the machine's address.
+    pub(super) fn on_address(
         &mut self,
         answer: Result<Option<Machine>, ProviderError>,
         now: Instant,
     ) -> Outcome {
-        self.not_before = now + LOOK_AGAIN;
+        self.not_before = now + POLL_INTERVAL;
         if self.is_booting {
             self.silent_since = now;
         }
@@ -156,26 +161,27 @@ impl SetUp {
                 if state.is_live() && is_address(&ip) {
                     self.address = Some((ip, ssh_port.unwrap_or(22)));
                     (self.silent_since, self.not_before) = (now, now);
-                    return Outcome::GoesOn(String::new());
+                    return Outcome::InProgress(String::new());
                 }
                 format!("the machine at {ip:?} is {state}")
             }
             Ok(Some(machine)) => format!("the machine is {}", machine.state),
-            Ok(None) => "the provider knows no such machine".to_owned(),
+            Ok(None) => "the provider has no such machine".to_owned(),
             Err(error) => error.to_string(),
         };
         let limit = Duration::from_millis(self.bootstrap.ip_wait_timeout_ms);
         if self.is_booting || now.since(self.silent_since) < limit {
-            return Outcome::GoesOn(String::new());
+            return Outcome::InProgress(String::new());
         }
         let provider = &self.instance.provider;
         let limit_s = limit.as_secs();
         Outcome::Failed(format!(
-            "{provider} told no address of the machine within {limit_s} s (ip_wait_timeout): {why}"
+            "{provider} reported no address for the machine within {limit_s} s \
+             (ip_wait_timeout): {why}"
         ))
     }
 
-    /// A session with the machine is over.
+    /// Handles the result of an SSH session.
     pub(super) fn answered(&mut self, session: Session, now: Instant) -> Outcome {
         let output = match session {
             Session::Lost { why, has_begun } => return self.lost(&why, has_begun, now),
@@ -183,48 +189,50 @@ impl SetUp {
         };
         (self.is_known, self.silent_since) = (true, now);
         match script::read(&output, self.limit_s()) {
-            Some(Ended::Well) => {
+            Some(CommandResult::Succeeded) => {
                 (self.failures, self.losses) = (0, 0);
                 (self.done, self.not_before) = (self.done + 1, now);
                 match self.done < self.bootstrap.setup_commands.len() {
-                    true => Outcome::GoesOn(String::new()),
+                    true => Outcome::InProgress(String::new()),
                     false => Outcome::Done,
                 }
             }
-            Some(Ended::Late { output }) => {
+            Some(CommandResult::TimedOut { output }) => {
                 let how = format!(
                     "ran longer than {} s (command_timeout) and was killed",
                     self.limit_s()
                 );
-                Outcome::Failed(self.tell(&how, &output))
+                Outcome::Failed(self.describe(&how, &output))
             }
-            Some(Ended::Failed { status, output }) => {
+            Some(CommandResult::Failed { status, output }) => {
                 self.failed(&format!("ended with exit status {status}"), &output, now)
             }
-            Some(Ended::NotRun(reason)) => self.failed("was not run", &reason, now),
-            None => self.failed("was not run: the login shell runs no `sh`", &output, now),
+            Some(CommandResult::NotRun(reason)) => self.failed("was not run", &reason, now),
+            None => self.failed("was not run: the login shell did not run `sh`", &output, now),
         }
     }
 
-    /// No machine is reached at once, and a connection may be lost. What a command came to meanwhile the next session tells.
+    /// Handles a failed or lost connection, which is normal for a new machine. The next session
+    /// finds out whether an interrupted command finished.
     fn lost(&mut self, why: &str, has_begun: bool, now: Instant) -> Outcome {
-        self.not_before = now + LOOK_AGAIN;
+        self.not_before = now + POLL_INTERVAL;
         if has_begun {
             (self.is_known, self.silent_since) = (true, now);
             self.losses += 1;
             let how = format!("lost its connection {} times", self.losses);
             return match self.losses < LOSSES {
-                true => Outcome::Again(self.tell("lost its connection", why)),
-                false => Outcome::Failed(self.tell(&how, why)),
+                true => Outcome::Retry(self.describe("lost its connection", why)),
+                false => Outcome::Failed(self.describe(&how, why)),
             };
         }
         if self.is_booting && !self.is_known {
-            // The next step asks the provider whether the boot is over.
+            // Clearing the address makes the next step check with the provider whether the boot has
+            // finished.
             self.address = None;
-            return Outcome::GoesOn(format!("it is still booting: {why}"));
+            return Outcome::InProgress(format!("the machine is still booting: {why}"));
         }
         if now.since(self.silent_since) < self.ssh_timeout() {
-            return Outcome::GoesOn(format!("no SSH session yet: {why}"));
+            return Outcome::InProgress(format!("no SSH session yet: {why}"));
         }
         let limit_s = self.ssh_timeout().as_secs();
         Outcome::Failed(format!("no SSH session within {limit_s} s (ssh_timeout): {why}"))
@@ -233,19 +241,19 @@ impl SetUp {
     fn failed(&mut self, how: &str, output: &str, now: Instant) -> Outcome {
         self.failures += 1;
         if self.failures >= ATTEMPTS {
-            return Outcome::Failed(self.tell(&format!("{how}, {ATTEMPTS} times"), output));
+            return Outcome::Failed(self.describe(&format!("{how}, {ATTEMPTS} times"), output));
         }
         self.not_before = now + FIRST_PAUSE * 2_u32.pow(self.failures - 1);
-        Outcome::Again(self.tell(how, output))
+        Outcome::Retry(self.describe(how, output))
     }
 
-    fn tell(&self, how: &str, output: &str) -> String {
+    fn describe(&self, how: &str, output: &str) -> String {
         let commands = &self.bootstrap.setup_commands;
         let (number, count) = (self.done + 1, commands.len());
-        let said = last_lines(output);
-        let said = if said.is_empty() { said } else { format!(": {said}") };
+        let excerpt = last_lines(output);
+        let excerpt = if excerpt.is_empty() { excerpt } else { format!(": {excerpt}") };
         format!(
-            "set-up command {number} of {count} ({}) {how}{said}",
+            "set-up command {number} of {count} ({}) {how}{excerpt}",
             program(&commands[self.done])
         )
     }
@@ -259,7 +267,8 @@ impl SetUp {
     }
 }
 
-/// Whether it is a name or an address, and nothing that `ssh` would take for something else.
+/// Returns whether `text` is a plain host name or IP address that `ssh` cannot mistake for an
+/// option.
 fn is_address(text: &str) -> bool {
     let plain = |letter: char| letter.is_ascii_alphanumeric() || ".:-_".contains(letter);
     text.chars().all(plain) && !text.starts_with('-')

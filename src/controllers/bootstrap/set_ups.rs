@@ -5,19 +5,19 @@ use std::{
 
 use navarch_fleet::{Instance, InstanceId};
 
-/// How far the set-up of each machine is. The bootstrapper, which does it, and whoever waits for agents to register share it; it dies
-/// with the session.
+/// The setup progress of each machine, shared between the bootstrapper and the controller that
+/// enforces registration timeouts. Discarded when the leader session closes.
 #[derive(Clone, Default)]
 pub(crate) struct SetUps(Arc<Mutex<BTreeMap<InstanceId, Progress>>>);
 
-/// How far a machine is.
+/// The setup progress of one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// It has limits of its own, after which the machine is failed.
+    /// Setup is running. Its timeouts apply instead of the registration timeout.
     UnderWay,
-    /// All commands have ended well, the last one at this time, in milliseconds of `LogTime`.
+    /// All commands have succeeded, the last at log time `at_ms`.
     Done { at_ms: u64 },
-    /// It cannot begin from here, and why.
+    /// This replica cannot start the setup, for the given reason.
     Held(String),
 }
 
@@ -30,16 +30,16 @@ impl SetUps {
         matches!(self.lock().get(id), Some(Progress::Done { .. }))
     }
 
-    /// Forgets all machines but those.
+    /// Drops the progress of every instance for which `is_open` returns false.
     pub(super) fn retain(&self, is_open: impl Fn(&InstanceId) -> bool) {
         let mut known = self.lock();
-        // An empty map must cost nothing.
+        // An empty map is skipped so that an idle pass does no work.
         if !known.is_empty() {
             known.retain(|id, _| is_open(id));
         }
     }
 
-    /// How far a machine's set-up is; none: it has none, or it has not begun.
+    /// Returns a machine's setup progress, or `None` if it needs no setup or setup has not started.
     pub(crate) fn progress(&self, id: &InstanceId) -> Option<Progress> {
         self.lock().get(id).cloned()
     }
@@ -49,7 +49,7 @@ impl SetUps {
     }
 }
 
-/// The reason for failing an instance that has reached its boot timeout.
+/// Returns the failure reason for an instance that has reached its boot timeout.
 pub(crate) fn still_booting(instance: &Instance, limit_s: u64) -> String {
     format!(
         "{} still reports it as booting {limit_s} s after the launch; if this type needs longer, raise instance_manager.boot_timeout",

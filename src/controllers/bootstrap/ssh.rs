@@ -12,16 +12,17 @@ use tokio::{fs, process::Command};
 
 use super::{
     key_file,
+    redaction::last_lines,
     script::{file_name, has_begun},
-    told::last_lines,
 };
 
 const PROGRAM: &str = "ssh";
-/// What `ssh` ends with when it has no connection, or lost it.
+/// The exit status of `ssh` when the connection fails or is lost.
 const NO_CONNECTION: i32 = 255;
-/// Bytes that are kept of what a session says: a login shell may greet at length.
-const MOST_SAID: usize = 65_536;
-/// The replica's own secrets, which `ssh` has no use for.
+/// Maximum number of bytes of session output to keep. The limit leaves room for a long login
+/// banner.
+const MAX_OUTPUT_BYTES: usize = 65_536;
+/// The replica's secrets, which are removed from the environment of `ssh`.
 const WITHHELD: [&str; 4] = [
     "NAVARCH_AUTH_TOKEN",
     "NAVARCH_AGENT_TOKEN",
@@ -29,30 +30,30 @@ const WITHHELD: [&str; 4] = [
     "NAVARCH_AGENT_TOKEN_OLD",
 ];
 
-/// Whom a script is for.
+/// The SSH connection parameters for one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
-    /// The id of the machine's order, under which its host key is kept.
+    /// The instance ID, under which the machine's host key is stored.
     pub(super) id: String,
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) user: String,
     pub(super) key: String,
     pub(super) connect_timeout: Duration,
-    /// The machine let us in before, so that it must show the same host key.
+    /// Whether a login has succeeded before, in which case the host key must not change.
     pub(super) is_known: bool,
 }
 
-/// What came of a session.
+/// The result of an SSH session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Session {
-    /// It ended by itself, and said this.
+    /// The session ended normally with this output.
     Ended(String),
-    /// There was none, or its connection was lost.
+    /// The connection failed or was lost.
     Lost {
-        /// Why, and what to do.
+        /// The cause, with a suggested fix.
         why: String,
-        /// The machine had let us in, and may run the script on.
+        /// Whether the script had started, in which case it may still be running.
         has_begun: bool,
     },
 }
@@ -63,32 +64,34 @@ impl Session {
     }
 }
 
-/// Runs scripts on machines.
+/// Runs scripts on remote machines.
 #[async_trait]
 pub(crate) trait Remote: Send + Sync {
-    /// Why nobody could be reached with the private key at `key`; none: nothing is known to be in the way.
+    /// Returns why connections with the private key at `key` cannot work, or `None` if no problem
+    /// is known.
     fn fault(&self, key: &str) -> Option<String>;
 
     /// Runs a script with `sh` on a machine.
     async fn run(&self, target: &Target, script: &str, limit: Duration) -> Session;
 
-    /// Forgets the host key of the machine of that order.
+    /// Deletes the stored host key of instance `id`.
     async fn forget(&self, id: &str);
 }
 
-/// The system's `ssh`.
+/// Runs scripts with the system's `ssh`.
 ///
-/// A host key is taken at the first contact and must not change from then on. Each machine has a file of its own for it in the
-/// data directory, which goes when the machine is set up: nobody calls it again, and clouds give its address to other machines.
+/// A host key is trusted on first use and must not change afterwards. Each machine has a separate
+/// known-hosts file in the data directory. The file is deleted after setup, because Navarch does
+/// not connect again and clouds reuse addresses.
 pub(super) struct Ssh {
     clock: Clock,
-    /// Where the files of host keys lie.
+    /// The directory that contains the known-hosts files.
     folder: PathBuf,
 }
 
 impl Ssh {
     pub(super) fn new(clock: Clock, folder: PathBuf) -> Self {
-        // What a replica left that was killed.
+        // A replica that was killed may have left host key files behind.
         let _ = std::fs::remove_dir_all(&folder);
         Self { clock, folder }
     }
@@ -98,7 +101,7 @@ impl Ssh {
         for name in WITHHELD {
             command.env_remove(name);
         }
-        // Neither the user's configuration nor an agent's keys: each replica must do the same.
+        // The user's SSH configuration and agent are ignored, so that all replicas behave the same.
         command.args(["-F", "none", "-T", "-x", "-a"]);
         for option in [
             "BatchMode=yes",
@@ -111,7 +114,7 @@ impl Ssh {
             "UpdateHostKeys=no",
             "ControlPath=none",
             "LogLevel=ERROR",
-            // A machine that is gone is noticed after a minute.
+            // With these settings, a dead machine is detected after one minute.
             "ServerAliveInterval=15",
             "ServerAliveCountMax=4",
         ] {
@@ -120,7 +123,8 @@ impl Ssh {
         let connect_s = target.connect_timeout.as_secs().max(1);
         command
             .args(["-o", &format!("ConnectTimeout={connect_s}")])
-            // A name within the folder in which it runs: a path would have to be quoted.
+            // The name is relative to the working directory, because a full path would need
+            // quoting.
             .args(["-o", &format!("UserKnownHostsFile={}", file_name(&target.id))])
             .args(["-i", &literal(&key_file::located(&target.key))])
             .args(["-p", &target.port.to_string(), "-l", &target.user])
@@ -135,7 +139,8 @@ impl Ssh {
     async fn prepare(&self, target: &Target) -> io::Result<()> {
         fs::create_dir_all(&self.folder).await?;
         if !target.is_known {
-            // A machine makes its host keys while it boots, maybe after a first contact.
+            // The stored key is discarded because a booting machine may regenerate its host keys
+            // after the first connection.
             self.forget(&target.id).await;
         }
         Ok(())
@@ -158,13 +163,15 @@ impl Remote for Ssh {
 
     async fn run(&self, target: &Target, script: &str, limit: Duration) -> Session {
         if let Err(error) = self.prepare(target).await {
-            return Session::none(format!("{} cannot be made: {error}", self.folder.display()));
+            return Session::none(format!("cannot create {}: {error}", self.folder.display()));
         }
         let Some(program) = find_program(PROGRAM) else {
             return Session::none(format!("there is no program `{PROGRAM}` in the replica's PATH"));
         };
         let command = self.command(&program, target);
-        let ran = run_program_on(&self.clock, command, script.as_bytes(), (limit, MOST_SAID)).await;
+        let ran =
+            run_program_on(&self.clock, command, script.as_bytes(), (limit, MAX_OUTPUT_BYTES))
+                .await;
         match ran {
             Ok(Ok(ended)) => {
                 let errors = String::from_utf8_lossy(&ended.errors);
@@ -176,40 +183,43 @@ impl Remote for Ssh {
                     Some(_) => Session::Ended(output.into_owned()),
                 }
             }
-            Ok(Err(_)) => Session::none(format!("no answer within {} s", limit.as_secs())),
-            Err(error) => Session::none(format!("{} cannot be run: {error}", program.display())),
+            Ok(Err(_)) => Session::none(format!("no response within {} s", limit.as_secs())),
+            Err(error) => Session::none(format!("cannot run {}: {error}", program.display())),
         }
     }
 
     async fn forget(&self, id: &str) {
-        // Usually it is not there.
+        // The error is ignored because the file usually does not exist.
         let _ = fs::remove_file(self.folder.join(file_name(id))).await;
     }
 }
 
-/// A path as an option of `ssh` takes it: it reads `%h` and its like as something else.
+/// Returns `path` as an absolute path with `%` escaped, because `ssh` expands tokens such as `%h`.
 fn literal(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     path.to_string_lossy().replace('%', "%%")
 }
 
-/// Why there is no connection, from what `ssh` said, and what to do.
+/// Turns the error output of `ssh` into a message with a suggested fix.
 fn why(errors: &str, target: &Target) -> String {
     let Target { host, port, user, key, .. } = target;
-    let said = last_lines(errors);
+    let excerpt = last_lines(errors);
     if errors.contains("Permission denied") {
         format!(
             "{user}@{host} port {port} refuses the key {key}: check ssh_user, and that ssh_keys names the public half of \
-             that key as the provider knows it ({said})"
+             that key as the provider knows it ({excerpt})"
         )
     } else if errors.contains("Host key verification failed") {
-        format!("{host} port {port} shows another host key than before: it may be another machine")
+        format!(
+            "{host} port {port} presented a different host key than before; it may be a \
+             different machine"
+        )
     } else if errors.contains("Load key") {
-        format!("ssh cannot use the private key {key}: {said}")
-    } else if said.is_empty() {
+        format!("ssh cannot use the private key {key}: {excerpt}")
+    } else if excerpt.is_empty() {
         format!("the connection to {host} port {port} was lost")
     } else {
-        said
+        excerpt
     }
 }
 
@@ -229,15 +239,14 @@ mod tests {
         }
     }
 
-    /// Without it people would read what `ssh` says, and not what to do about it.
     #[test]
-    fn refusals_name_the_thing_and_the_remedy() {
-        for (said, told) in [
+    fn ssh_errors_name_the_target_and_suggest_a_fix() {
+        for (excerpt, message) in [
             (
                 "root@10.0.0.1: Permission denied (publickey).",
                 "root@10.0.0.1 port 22 refuses the key keys/50%h: check ssh_user, and",
             ),
-            ("Host key verification failed.", "10.0.0.1 port 22 shows another host key"),
+            ("Host key verification failed.", "10.0.0.1 port 22 presented a different host key"),
             ("Load key \"x\": error in libcrypto", "ssh cannot use the private key keys/50%h"),
             (
                 "ssh: connect to host: Connection refused",
@@ -245,14 +254,13 @@ mod tests {
             ),
             ("", "the connection to 10.0.0.1 port 22 was lost"),
         ] {
-            let why = why(said, &target());
-            assert!(why.starts_with(told), "{why}");
+            let why = why(excerpt, &target());
+            assert!(why.starts_with(message), "{why}");
         }
     }
 
-    /// Without it a machine's name could be an option of `ssh`, and a key's path another path.
     #[test]
-    fn arguments_are_taken_as_they_are() {
+    fn ssh_arguments_escape_host_and_key_path() {
         let ssh = Ssh::new(Clock::system(), PathBuf::from("/f"));
         let command = ssh.command(Path::new("ssh"), &target());
         let arguments: Vec<_> =

@@ -1,4 +1,4 @@
-//! Replacements that breakers stop.
+//! Tests of how breakers block replacements.
 
 use navarch_proto::{
     api::HealthStatus,
@@ -14,7 +14,8 @@ use crate::{
 };
 use std::sync::Arc;
 
-/// A pool `a` of ten running machines with room, of which any number may be replaced.
+/// Returns a fleet whose pool `a` has ten running instances, room to grow and no replacement rate
+/// limit.
 fn world() -> TestFleet {
     let spec = PoolSpec {
         replace_at_once_percent: 100,
@@ -28,9 +29,9 @@ fn world() -> TestFleet {
     world
 }
 
-/// The nodes from number `silent` on beat.
-fn beat(world: &TestFleet, silent: usize) {
-    (silent..10).for_each(|number| world.beat(&format!("m-i{number}"), 50.0));
+/// Sends heartbeats for all nodes except the first `silent` ones.
+fn heartbeat(world: &TestFleet, silent: usize) {
+    (silent..10).for_each(|number| world.heartbeat(&format!("m-i{number}"), 50.0));
 }
 
 fn lose(world: &TestFleet, node_id: &str) {
@@ -72,17 +73,15 @@ fn record(world: &TestFleet, open: bool, scope: BreakerScope, name: &str) {
     }));
 }
 
-/// Without it machines would be replaced although their pool's, their zone's or everybody's breaker is open, or nobody
-/// would see why they are not.
 #[tokio::test(flavor = "current_thread")]
-async fn an_open_breaker_holds_replacement_and_says_so() {
+async fn open_breaker_holds_replacement_and_records_reason() {
     for (scope, name, words) in [
         (BreakerScope::Fleet, "", "the fleet"),
         (BreakerScope::Pool, "a", "pool a"),
         (BreakerScope::Zone, "cloud//z1", "zone cloud//z1"),
     ] {
         let world = world();
-        beat(&world, 0);
+        heartbeat(&world, 0);
         lose(&world, "m-i0");
         assert_eq!(planned(&world), ["order for i0"]);
         record(&world, true, scope, name);
@@ -92,22 +91,21 @@ async fn an_open_breaker_holds_replacement_and_says_so() {
             Arc::clone(&world.providers),
             Arc::clone(&world.liveness),
         ));
-        assert_eq!(planned(&world), [""; 0], "said once");
+        assert_eq!(planned(&world), [""; 0], "the hold must be recorded only once");
         record(&world, false, scope, name);
         assert_eq!(planned(&world), ["order for i0", "hold-replacement a \"\""]);
     }
 }
 
-/// Without it replacements would slip through between a mass of trouble and its record in the log.
 #[tokio::test(flavor = "current_thread")]
-async fn what_is_seen_now_stops_before_it_is_recorded() {
+async fn breaker_that_is_about_to_open_holds_replacement() {
     let world = world();
     world.advance(20).await;
     lose(&world, "m-i0");
-    beat(&world, 6);
+    heartbeat(&world, 6);
     let held = "hold-replacement a \"stopped by the breaker of the fleet, which is about to open\"";
     assert_eq!(planned(&world), [held]);
-    beat(&world, 5);
+    heartbeat(&world, 5);
     assert_eq!(planned(&world), ["order for i0"]);
     for number in 1..6 {
         for _ in 0..2 {
@@ -115,15 +113,16 @@ async fn what_is_seen_now_stops_before_it_is_recorded() {
             world.report(&id, HealthStatus::Unhealthy, HealthStatus::Unknown);
         }
     }
-    beat(&world, 1);
+    heartbeat(&world, 1);
     assert_eq!(planned(&world), [held], "5 newly unhealthy and one lost of 10");
 }
 
-/// Without it an old machine would be given back in the middle of an outage because its successor happens to run.
+/// The old instance must not be terminated during an outage just because its replacement is
+/// running.
 #[tokio::test(flavor = "current_thread")]
-async fn a_replacement_that_has_begun_waits_too() {
+async fn open_breaker_pauses_replacement_in_progress() {
     let world = world();
-    beat(&world, 0);
+    heartbeat(&world, 0);
     lose(&world, "m-i0");
     world.reconcile(&mut Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)));
     let new = world.instance("i0").replaced_by.as_ref().unwrap().to_string();

@@ -21,12 +21,13 @@ use crate::{
 
 const NAME: &str = "breaker";
 
-/// Opens breakers where too many nodes are in trouble at once, closes them after a window of calm, and ends overrides
-/// whose time is over. What it decides is in the log, so that a change of leader neither opens nor closes anything.
+/// The controller that opens a breaker when too many nodes fail together, closes it after a
+/// recovery window, and expires overrides. Breaker state is stored in the log, so a leader change
+/// neither opens nor closes a breaker.
 pub(crate) struct Breaker {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
-    /// The last pass found more than a few nodes in trouble.
+    /// Whether the last pass found that more than `FEW` nodes may be failing.
     troubled: bool,
 }
 
@@ -43,51 +44,53 @@ impl Breaker {
         let heartbeats =
             HeartbeatSnapshot::new(fleet, (&self.liveness, &self.missing_instances), now_ms);
         let failure_ratios = FailureRatios::of(fleet, heartbeats.nodes(), now_ms);
-        let mut judged: Vec<(BreakerKey, BreakerAssessment)> = failure_ratios
+        let mut assessments: Vec<(BreakerKey, BreakerAssessment)> = failure_ratios
             .groups()
             .map(|group| (group.key.clone(), failure_ratios.judge(group)))
             .collect();
-        // A group whose last node is gone has nobody in trouble.
+        // A pool or zone without nodes is assessed as healthy, so that its breaker can close.
         for (key, _) in fleet.breakers() {
-            if !judged.iter().any(|(known, _)| known == key) {
-                judged.push((key.clone(), NOBODY));
+            if !assessments.iter().any(|(known, _)| known == key) {
+                assessments.push((key.clone(), EMPTY_GROUP));
             }
         }
-        judged.sort_unstable_by(|left, right| left.0.cmp(&right.0));
+        assessments.sort_unstable_by(|left, right| left.0.cmp(&right.0));
         let inputs = BreakerInputs {
             fleet,
             can_judge: heartbeats.can_judge(),
             now: LogTime::from_ms(now_ms),
         };
-        judged.iter().filter_map(|(key, judgement)| inputs.step(key, *judgement)).collect()
+        assessments.iter().filter_map(|(key, assessment)| inputs.step(key, *assessment)).collect()
     }
 
-    /// Whether there can be more than a few nodes in trouble: a fleet that is well is not walked.
+    /// Cheaply estimates whether more than `FEW` nodes may be failing, so that a healthy fleet
+    /// needs no full scan.
     fn may_be_troubled(&self, fleet: &FleetState, now_ms: u64) -> bool {
         let usual_ms = liveness::interval_hint_ms(fleet.settings(), fleet.node_count());
         let silent =
-            fleet.node_count().saturating_sub(self.liveness.heard_lately(now_ms, usual_ms));
-        let unhealthy = fleet.nodes_wanting_attention().filter(|node| node.stands_unhealthy());
+            fleet.node_count().saturating_sub(self.liveness.count_recently_seen(now_ms, usual_ms));
+        let unhealthy = fleet.inactive_nodes().filter(|node| node.has_unhealthy_verdict());
         silent + self.missing_instances.count() + unhealthy.take(FEW + 1).count() > FEW
     }
 }
 
-/// What is seen of a group without nodes.
-const NOBODY: BreakerAssessment = BreakerAssessment {
+/// The assessment of a pool or zone that has no nodes.
+const EMPTY_GROUP: BreakerAssessment = BreakerAssessment {
     mass: false,
     calm: true,
     counts: BreakerCounts { lost: 0, silent: 0, unhealthy: 0, size: 0 },
 };
 
-/// Whether any breaker waits for calm or for the end of an override.
+/// Returns whether any breaker is open or has an override.
 fn under_way(fleet: &FleetState) -> bool {
     fleet.breakers().any(|(_, breaker)| breaker.opening.is_some() || breaker.forced.is_some())
 }
 
-/// One look at all breakers.
+/// The inputs shared by all breaker decisions in one pass.
 struct BreakerInputs<'a> {
     fleet: &'a FleetState,
-    /// Before, silence cannot be told from a leader that has just begun to listen.
+    /// Whether the leader has run long enough to distinguish silent nodes from nodes whose next
+    /// heartbeat is not due yet.
     can_judge: bool,
     now: LogTime,
 }
@@ -123,15 +126,15 @@ impl BreakerInputs<'_> {
 
     fn opened(&self, key: &BreakerKey, counts: BreakerCounts) -> String {
         let BreakerCounts { lost, silent, unhealthy, size } = counts;
-        let told =
+        let summary =
             format!("{lost} lost, {silent} silent and {unhealthy} newly unhealthy of {size} nodes");
         let percent = self.fleet.settings().breaker_open_percent;
         match key.scope {
             BreakerScope::Fleet => {
-                format!("{told} are in trouble, in every zone or so that nobody beats")
+                format!("{summary} are failing, across all zones or with no heartbeats at all")
             }
             BreakerScope::Pool | BreakerScope::Zone => {
-                format!("{told}, more than {percent} %, are in trouble at once")
+                format!("{summary}, more than {percent} %, are failing at the same time")
             }
         }
     }
@@ -139,7 +142,7 @@ impl BreakerInputs<'_> {
     fn closed(&self) -> String {
         let settings = self.fleet.settings();
         format!(
-            "less than {} % were in trouble for {} s; silence counts from now on",
+            "less than {} % of the nodes were failing for {} s; heartbeat timeouts restart now",
             settings.breaker_close_percent,
             settings.breaker_window_ms / 1_000
         )
@@ -171,7 +174,7 @@ fn ran_out(key: &BreakerKey, breaker: &Record) -> Kind {
         name: key.name.to_string(),
         force: BreakerForce::None.into(),
         duration_ms: 0,
-        reason: "the override's time is over".to_owned(),
+        reason: "the override expired".to_owned(),
         breaker_revision: breaker.revision.0,
     })
 }
@@ -190,7 +193,7 @@ impl Controller for Breaker {
         NAME
     }
 
-    /// Silence must be noticed before it becomes loss, half as long again later.
+    /// Returns an interval short enough to notice silent nodes before they are declared lost.
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
         let shortest = heartbeat_check_period(fleet.settings(), fleet.node_count());
         if self.troubled || under_way(fleet) {
@@ -204,7 +207,7 @@ impl Controller for Breaker {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         let steps = self.plan(&fleet, leader.now_ms());
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

@@ -12,7 +12,8 @@ use crate::{
 
 const WINDOW_S: u64 = 600;
 
-/// Standalone nodes `n0`, `n1`, ... of pool `a`, each in the zone that `zone` names.
+/// Returns a fleet with standalone nodes `n0`, `n1`, ... in pool `a`. `zone` maps a node's number
+/// to its zone.
 fn nodes(count: usize, zone: impl Fn(usize) -> String) -> TestFleet {
     let world = TestFleet::new(vec![pool("a", 0, 9)]);
     for number in 0..count {
@@ -25,7 +26,7 @@ fn one_zone(_: usize) -> String {
     "z1".to_owned()
 }
 
-/// The two controllers that go by silence, as one leader has them.
+/// One leader's breaker and lost-node controllers.
 struct Leader {
     breaker: Breaker,
     lost: LostNodes,
@@ -40,15 +41,15 @@ impl Leader {
         }
     }
 
-    /// Every ten seconds, with a pass a second, the nodes beat whose number is at least `silent`; the losses come
-    /// before the breaker's own pass, as they may.
+    /// Runs one pass per second, with heartbeats every ten seconds from all but the first `silent`
+    /// nodes. The lost-node controller runs before the breaker, which is the riskier order.
     async fn live(&mut self, world: &TestFleet, seconds: u64, silent: usize) {
         for second in 0..seconds {
             if second % 10 == 0 {
                 for node in world.fleet().nodes() {
                     let id = node.id.as_str();
                     if id[1..].parse::<usize>().unwrap() >= silent {
-                        world.beat(id, 50.0);
+                        world.heartbeat(id, 50.0);
                     }
                 }
             }
@@ -63,7 +64,7 @@ fn lost(world: &TestFleet) -> usize {
     world.fleet().nodes().filter(|node| node.is_lost()).count()
 }
 
-/// The breakers that are open, as `pool a`.
+/// Returns the names of the open breakers, such as `pool a`.
 fn open(world: &TestFleet) -> Vec<String> {
     let now = LogTime::from_ms(world.now_ms());
     let fleet = world.fleet();
@@ -86,7 +87,7 @@ fn force(world: &TestFleet, force: BreakerForce, seconds: u64) {
     }));
 }
 
-/// A verdict of the rule `bad`.
+/// Records an unhealthy verdict from the rule `bad`.
 fn unhealthy(world: &TestFleet, node_id: &str) {
     world.accept(Kind::RecordVerdict(RecordVerdict {
         node_id: node_id.to_owned(),
@@ -99,30 +100,33 @@ fn unhealthy(world: &TestFleet, node_id: &str) {
     }));
 }
 
-/// Without it a network that is down would cost whole pools, before or after the breaker is recorded; or a breaker
-/// would flap, and its closing bring a flood of losses.
 #[tokio::test(flavor = "current_thread")]
-async fn a_mass_of_silence_opens_and_a_window_of_calm_closes() {
-    // Zone z0 has n0 to n6, z1 the rest: 6 of 10 are a mass of the pool and of z0.
+async fn breaker_opens_on_mass_silence_and_closes_after_recovery_window() {
+    // Zone z0 has n0 to n6 and z1 has the rest, so six silent nodes exceed the threshold of the
+    // pool and of z0.
     let world = nodes(10, |number| if number < 7 { "z0".to_owned() } else { "z1".to_owned() });
     let mut leader = Leader::of(&world);
     leader.live(&world, 100, 0).await;
-    assert!(open(&world).is_empty() && !leader.breaker.troubled, "a well fleet is not walked");
+    assert!(
+        open(&world).is_empty() && !leader.breaker.troubled,
+        "a healthy fleet must not be scanned"
+    );
     leader.live(&world, 300, 6).await;
     assert_eq!(open(&world), ["pool a", "zone cloud//z0"]);
     let opening = breaker(&world, &BreakerKey::pool("a")).opening.unwrap();
     assert_eq!((opening.counts.silent, opening.counts.size), (6, 10));
     assert!(opening.reason.contains("6 silent and 0 newly unhealthy of 10 nodes, more than 55 %"));
-    // 3 of 10 are no calm, and not few enough for the zone either; 2 of 10 and 2 of 7 are.
+    // Three silent nodes are above the close threshold of the pool and the zone. Two (of 10 and
+    // of 7) are below it.
     leader.live(&world, 2 * WINDOW_S, 3).await;
     assert_eq!((open(&world).len(), lost(&world)), (2, 0));
     leader.live(&world, WINDOW_S - 20, 2).await;
     assert_eq!((open(&world).len(), lost(&world)), (2, 0), "the window is not over");
     leader.live(&world, 30, 2).await;
     assert!(open(&world).is_empty());
-    assert_eq!(lost(&world), 0, "silence counts from the closing");
+    assert_eq!(lost(&world), 0, "heartbeat timeouts restart when the breaker closes");
     leader.live(&world, 31, 2).await;
-    assert_eq!(lost(&world), 1, "one time-out later, and a tenth of the pool a minute");
+    assert_eq!(lost(&world), 1, "after one timeout, a tenth of the pool may be lost per minute");
     leader.live(&world, 60, 2).await;
     assert_eq!((lost(&world), open(&world).len()), (2, 0));
     let kinds = world.events("breaker");
@@ -131,10 +135,9 @@ async fn a_mass_of_silence_opens_and_a_window_of_calm_closes() {
     assert_eq!(kinds, [opened, opened, closed, closed]);
 }
 
-/// Without it each change of leader would close the breaker, since a new leader has heard nobody's silence, or begin the
-/// calm anew.
+/// A new leader has not observed any silence yet, and must not mistake that for recovery.
 #[tokio::test(flavor = "current_thread")]
-async fn a_change_of_leader_changes_no_breaker() {
+async fn leader_change_neither_closes_breaker_nor_restarts_its_window() {
     let mut world = nodes(10, one_zone);
     Leader::of(&world).live(&world, 60, 6).await;
     assert_eq!(open(&world).len(), 3, "the pool, its zone, and every zone");
@@ -143,7 +146,7 @@ async fn a_change_of_leader_changes_no_breaker() {
         Leader::of(&world).live(&world, 28, 6).await;
         assert_eq!((open(&world).len(), lost(&world)), (3, 0));
         let calm = breaker(&world, &BreakerKey::pool("a")).opening.unwrap().calm_since;
-        assert_eq!(calm, None, "silence that nobody can see yet is no calm");
+        assert_eq!(calm, None, "a new leader must not treat unobserved silence as recovery");
     }
     Leader::of(&world).live(&world, 300, 0).await;
     let calm = breaker(&world, &BreakerKey::pool("a")).opening.unwrap().calm_since;
@@ -156,20 +159,19 @@ async fn a_change_of_leader_changes_no_breaker() {
     assert_eq!(lost(&world), 0);
 }
 
-/// Without it the silence of every zone, which is surely our own, would be told zone by zone only.
 #[tokio::test(flavor = "current_thread")]
-async fn all_zones_silent_stops_everywhere() {
+async fn silence_in_all_zones_opens_fleet_breaker() {
     let world = nodes(12, |number| format!("z{}", number % 2));
     world.register("n99", "z0", None);
     let mut leader = Leader::of(&world);
     leader.live(&world, 120, 8).await;
     let expected = ["the fleet", "pool a", "zone cloud//z0", "zone cloud//z1"];
     assert_eq!((open(&world), lost(&world)), (expected.map(str::to_owned).to_vec(), 0));
-    // One zone is well again: that is not everywhere, and the other's breaker stays.
+    // When one zone recovers, the fleet breaker closes and the other zone's breaker stays open.
     for second in 0..=WINDOW_S + 10 {
         if second % 10 == 0 {
             for number in [1, 3, 5, 7, 9, 11, 99] {
-                world.beat(&format!("n{number}"), 50.0);
+                world.heartbeat(&format!("n{number}"), 50.0);
             }
         }
         world.reconcile(&mut leader.breaker);
@@ -178,10 +180,8 @@ async fn all_zones_silent_stops_everywhere() {
     assert_eq!(open(&world), ["pool a", "zone cloud//z0"]);
 }
 
-/// Without it one bad rule would have whole pools replaced, or the breaker would close by itself while its verdicts
-/// stand.
 #[tokio::test(flavor = "current_thread")]
-async fn newly_unhealthy_nodes_count_and_wait_for_an_operator() {
+async fn mass_unhealthy_verdicts_keep_breaker_open_until_cleared() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     leader.live(&world, 30, 0).await;
@@ -190,12 +190,12 @@ async fn newly_unhealthy_nodes_count_and_wait_for_an_operator() {
         unhealthy(&world, &id);
     }
     leader.live(&world, 30, 0).await;
-    assert!(open(&world).is_empty(), "5 of 10 are no mass");
+    assert!(open(&world).is_empty(), "5 of 10 is below the threshold");
     unhealthy(&world, "n5");
     leader.live(&world, 2, 0).await;
     assert_eq!(open(&world), ["the fleet", "pool a", "zone cloud//z1"]);
     leader.live(&world, 3 * WINDOW_S, 0).await;
-    assert_eq!(open(&world).len(), 3, "their verdicts stand");
+    assert_eq!(open(&world).len(), 3, "the unhealthy verdicts are still active");
     world.accept(Kind::ClearRuleVerdicts(ClearRuleVerdicts {
         rule: "bad".to_owned(),
         pool: String::new(),
@@ -205,9 +205,8 @@ async fn newly_unhealthy_nodes_count_and_wait_for_an_operator() {
     assert!(open(&world).is_empty());
 }
 
-/// Without it nodes that turned unhealthy one by one over days would open a breaker.
 #[tokio::test(flavor = "current_thread")]
-async fn old_verdicts_open_nothing() {
+async fn verdicts_spread_over_time_do_not_open_breaker() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     for number in 0..8 {
@@ -218,22 +217,26 @@ async fn old_verdicts_open_nothing() {
     }
 }
 
-/// Without it an operator's word would be forgotten by the next pass, or be the last one for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn an_override_decides_for_its_time() {
+async fn breaker_override_applies_until_it_expires() {
     let zone = |number| format!("z{}", number % 5);
     let world = nodes(10, zone);
     let mut leader = Leader::of(&world);
-    // Nodes n0 to n5: no zone but z0 is silent with both of its nodes, and two are few.
+    // With n0 to n5 silent, only z0 loses both of its nodes, and two nodes are too few to open a
+    // zone breaker.
     leader.live(&world, 60, 6).await;
     assert_eq!(open(&world), ["pool a"]);
     force(&world, BreakerForce::Closed, 200);
     leader.live(&world, 29, 6).await;
-    assert_eq!(lost(&world), 0, "silence counts from the override");
+    assert_eq!(lost(&world), 0, "heartbeat timeouts restart at the override");
     leader.live(&world, 165, 6).await;
-    assert_eq!(lost(&world), 3, "a tenth of the pool a minute");
+    assert_eq!(lost(&world), 3, "a tenth of the pool may be lost per minute");
     leader.live(&world, 60, 6).await;
-    assert_eq!((open(&world), lost(&world)), (vec!["pool a".to_owned()], 3), "its time is over");
+    assert_eq!(
+        (open(&world), lost(&world)),
+        (vec!["pool a".to_owned()], 3),
+        "the override has expired"
+    );
     assert_eq!(world.events("breaker-reset").len(), 1);
     force(&world, BreakerForce::Closed, 100);
     world.accept(Kind::OverrideBreaker(OverrideBreaker {
@@ -246,35 +249,32 @@ async fn an_override_decides_for_its_time() {
     assert_eq!((open(&world).len(), lost(&world)), (1, 3));
 }
 
-/// Without it an operator could not keep a pool from losing anybody during a planned outage.
 #[tokio::test(flavor = "current_thread")]
-async fn a_forced_opening_stops_even_one_loss() {
+async fn forced_open_breaker_blocks_even_a_single_loss() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     force(&world, BreakerForce::Open, 300);
     leader.live(&world, 299, 1).await;
     assert_eq!(lost(&world), 0);
     leader.live(&world, 29, 1).await;
-    assert_eq!(lost(&world), 0, "silence counts from the end of the override");
+    assert_eq!(lost(&world), 0, "heartbeat timeouts restart when the override expires");
     leader.live(&world, 5, 1).await;
     assert_eq!(lost(&world), 1);
 }
 
-/// Without it a provider that lists half of our machines would have the others' nodes lost as if only their networks
-/// were down.
 #[tokio::test(flavor = "current_thread")]
-async fn machines_that_a_listing_lacks_count_as_silent() {
+async fn instances_missing_from_listing_count_toward_breaker() {
     let world = TestFleet::new(vec![pool("a", 0, 9)]);
     for number in 0..6 {
         world.running(&format!("i{number}"), "a");
     }
     let missing_instances = MissingInstances::default();
     let mut controller = Breaker::new(Arc::clone(&world.liveness), missing_instances.clone());
-    let beat = || (0..6).for_each(|number| world.beat(&format!("m-i{number}"), 50.0));
-    beat();
+    let heartbeat = || (0..6).for_each(|number| world.heartbeat(&format!("m-i{number}"), 50.0));
+    heartbeat();
     missing_instances.listed("cloud", (0..3).map(|number| format!("i{number}")));
     world.reconcile(&mut controller);
-    assert!(open(&world).is_empty(), "3 of 6 are no mass");
+    assert!(open(&world).is_empty(), "3 of 6 is below the threshold");
     missing_instances.listed("cloud", (0..4).map(|number| format!("i{number}")));
     world.reconcile(&mut controller);
     assert_eq!(open(&world), ["the fleet", "pool a", "zone cloud//z1"]);
@@ -282,17 +282,16 @@ async fn machines_that_a_listing_lacks_count_as_silent() {
     world.reconcile(&mut controller);
     assert_eq!(open(&world).len(), 3);
     world.advance(WINDOW_S + 1).await;
-    beat();
+    heartbeat();
     world.reconcile(&mut controller);
     world.advance(WINDOW_S + 1).await;
-    beat();
+    heartbeat();
     world.reconcile(&mut controller);
     assert!(open(&world).is_empty());
 }
 
-/// Without it the breaker of a zone that has no nodes any more would stay open for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_group_without_nodes_is_calm() {
+async fn breaker_of_zone_without_nodes_closes() {
     let world = nodes(8, |number| if number < 4 { "z0".to_owned() } else { "z1".to_owned() });
     let mut leader = Leader::of(&world);
     leader.live(&world, 60, 4).await;

@@ -9,10 +9,11 @@ use navarch_store::{
 };
 
 const NAME: &str = "digest";
-/// How often the leader logs who was heard from.
+/// How often the leader writes a heartbeat digest to the log.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// Logs who was heard from, so that a new leader starts with history and every replica can tell it.
+/// The controller that writes heartbeat digests to the log, so that every replica knows when each
+/// node was last seen and a new leader starts with that history.
 pub(crate) struct Digest {
     liveness: Arc<Liveness>,
 }
@@ -23,7 +24,8 @@ impl Digest {
     }
 }
 
-/// Ages instead of times: small numbers make small entries.
+/// Encodes a digest. Heartbeats are stored as ages instead of timestamps, because small numbers
+/// encode more compactly.
 fn encode(lines: &[DigestLine], now_ms: u64) -> RecordDigest {
     let age =
         |line: &DigestLine| u32::try_from(now_ms.saturating_sub(line.seen_ms)).unwrap_or(u32::MAX);
@@ -56,10 +58,12 @@ impl Controller for Digest {
             let digest = encode(&lines, leader.now_ms());
             let proposed = leader.propose(Kind::RecordDigest(digest)).await;
             if proposed.is_err() {
-                // A beat may enter the log twice; it must not be missing there.
+                // The heartbeats are requeued even if the outcome is unknown, because a duplicate
+                // is harmless but a gap is not.
                 self.liveness.put_back(&lines);
             }
-            // The other chunks have been taken too, so each is tried.
+            // An error does not stop the loop, because the remaining chunks have already been
+            // dequeued.
             let _ = report.proposed(proposed);
         }
         report

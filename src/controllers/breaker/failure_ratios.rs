@@ -1,4 +1,5 @@
-//! What part of each pool and zone is in trouble, and whether it is so much that the trouble is likely our own.
+//! Computes the share of failing nodes in each pool and zone. A large share suggests a common
+//! cause, such as a network outage, instead of individual node failures.
 
 use std::collections::HashMap;
 
@@ -7,27 +8,27 @@ use navarch_proto::fleet::Settings;
 
 use crate::breaker::heartbeats::{NodeHeartbeat, ZoneName, pool_of, zone_of};
 
-/// Up to this many nodes in trouble are never a mass.
+/// A breaker never opens for this many failing nodes or fewer.
 pub(crate) const FEW: usize = 2;
 
-/// The nodes of the fleet, of each pool and of each zone, and what is wrong with them.
+/// Counts of failing nodes for the whole fleet, each pool and each zone.
 pub(crate) struct FailureRatios<'a> {
     settings: &'a Settings,
     whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
-    /// Anybody beats.
-    heard: bool,
+    /// Whether any node is sending heartbeats.
+    any_heartbeat: bool,
 }
 
-/// One breaker's nodes, and what its record says.
+/// The node counts and relevant breaker state of one breaker scope: the fleet, a pool or a zone.
 pub(crate) struct Group {
     pub(crate) key: BreakerKey,
     share: Share,
-    /// Unhealthy verdicts from then on count: the last window, or all since one window before the breaker opened. An
-    /// operator has to clear those that opened it.
+    /// Only unhealthy verdicts after this time count. It is one window before now, or one window
+    /// before the breaker opened, so an operator must clear the verdicts that opened it.
     unhealthy_from_ms: u64,
-    /// An operator forced it closed.
+    /// Whether an operator has forced the breaker closed.
     forced_closed: bool,
 }
 
@@ -37,7 +38,8 @@ struct Share {
     silent: usize,
     unhealthy: usize,
     all: usize,
-    /// Of those that are lost: given up, or with a successor that is counted beside them.
+    /// Number of lost nodes whose instance is no longer running or already has a running
+    /// replacement.
     replaced: usize,
 }
 
@@ -51,12 +53,12 @@ impl Share {
     }
 }
 
-/// What a look at a group's nodes says about its breaker.
+/// Whether a breaker should open or may close, based on the current node counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BreakerAssessment {
-    /// So many are in trouble that losses and replacements must stop.
+    /// Whether so many nodes are failing that losses and replacements must stop.
     pub(crate) mass: bool,
-    /// So few are that they may go on, if that lasts.
+    /// Whether so few nodes are failing that the breaker can close if this lasts for a full window.
     pub(crate) calm: bool,
     pub(crate) counts: BreakerCounts,
 }
@@ -76,7 +78,7 @@ impl Group {
         }
     }
 
-    /// Counts a node once, as the first of what is wrong with it.
+    /// Counts a node in the first category that applies: lost, silent or unhealthy.
     fn count(&mut self, one: &NodeHeartbeat<'_>) {
         let latched_at = one.node.health.latched_at.filter(|_| one.node.health.latched);
         self.share.all += 1;
@@ -105,7 +107,7 @@ impl Group {
 impl<'a> FailureRatios<'a> {
     pub(crate) fn of(
         fleet: &'a FleetState,
-        heard: impl IntoIterator<Item = NodeHeartbeat<'a>>,
+        nodes: impl IntoIterator<Item = NodeHeartbeat<'a>>,
         now_ms: u64,
     ) -> Self {
         let window_ms = fleet.settings().breaker_window_ms;
@@ -114,16 +116,16 @@ impl<'a> FailureRatios<'a> {
             whole: Group::of(fleet, BreakerKey::fleet(), now_ms),
             pools: HashMap::new(),
             zones: HashMap::new(),
-            heard: false,
+            any_heartbeat: false,
         };
-        for one in heard {
-            // One that is lost for longer is no sign of trouble that is starting now, and must not keep its breaker
-            // open for ever.
+        for one in nodes {
+            // A node lost before the current window is ignored, because it does not indicate a
+            // current outage and would keep the breaker open forever.
             let long_lost = match &one.node.liveness {
                 Heartbeat::Lost(loss) => loss.at.plus_ms(window_ms).as_ms() <= now_ms,
                 Heartbeat::Beating => false,
             };
-            failure_ratios.heard |= !(one.silent || one.node.is_lost());
+            failure_ratios.any_heartbeat |= !(one.silent || one.node.is_lost());
             if long_lost {
                 continue;
             }
@@ -137,12 +139,13 @@ impl<'a> FailureRatios<'a> {
         failure_ratios
     }
 
-    /// Whether nobody at all beats, in a fleet so small that this may well be true.
-    pub(crate) fn is_lonely(&self) -> bool {
-        !self.heard && self.whole.share.all <= FEW
+    /// Returns whether no node sends heartbeats in a fleet so small that all of its nodes may
+    /// really be down.
+    pub(crate) fn is_tiny_and_silent(&self) -> bool {
+        !self.any_heartbeat && self.whole.share.all <= FEW
     }
 
-    /// The breaker that stops the loss and the replacement of a node, by what is seen now: the widest one.
+    /// Returns the widest breaker that current observations would open for `node`, if any.
     pub(crate) fn breaker_check(&self, node: &Node) -> Option<BreakerKey> {
         let groups =
             [Some(&self.whole), self.pools.get(pool_of(node)), self.zones.get(&zone_of(node))];
@@ -150,24 +153,26 @@ impl<'a> FailureRatios<'a> {
         groups.into_iter().flatten().find(breaker_check).map(|group| group.key.clone())
     }
 
-    /// How many nodes of a node's pool should be heard; a lost one and its successor are one.
+    /// Returns the number of nodes in `node`'s pool that are expected to send heartbeats. A lost
+    /// node and its replacement count as one.
     pub(crate) fn pool_size(&self, node: &Node) -> usize {
         let group = self.pools.get(pool_of(node));
         group.map_or(0, |group| group.share.all - group.share.replaced)
     }
 
-    /// All groups that have nodes, and the fleet.
+    /// Returns the counts for the fleet and for every pool and zone that has nodes.
     pub(crate) fn groups(&self) -> impl Iterator<Item = &Group> {
         [&self.whole].into_iter().chain(self.pools.values()).chain(self.zones.values())
     }
 
-    /// What is seen of a group. The whole fleet is stopped when every zone is, or when nobody beats.
+    /// Assesses one breaker scope. The fleet breaker opens when every zone exceeds the threshold or
+    /// no node sends heartbeats.
     pub(crate) fn judge(&self, group: &Group) -> BreakerAssessment {
         let is_mostly = |one: &Group| one.share.is_above(self.settings.breaker_open_percent);
         let (mass, calm) = if group.key == self.whole.key {
-            let everywhere = !self.heard || self.zones.values().all(is_mostly);
+            let everywhere = !self.any_heartbeat || self.zones.values().all(is_mostly);
             let somewhere = self.zones.values().any(|zone| self.is_calm(zone.share));
-            (everywhere, (self.heard && somewhere) || self.zones.is_empty())
+            (everywhere, (self.any_heartbeat && somewhere) || self.zones.is_empty())
         } else {
             (is_mostly(group), self.is_calm(group.share))
         };
@@ -178,7 +183,8 @@ impl<'a> FailureRatios<'a> {
         }
     }
 
-    /// One node is no share of a small group that could be told from a coincidence.
+    /// Returns whether the failing share is below the close threshold. A single failing node always
+    /// is, because in a small pool it may be a coincidence.
     fn is_calm(&self, share: Share) -> bool {
         let troubled = share.troubled();
         troubled <= 1 || troubled * 100 < share.all * self.settings.breaker_close_percent as usize

@@ -1,51 +1,56 @@
-//! Who is heard, and who is silent.
+//! Determines which nodes are sending heartbeats and which are silent.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use imbl::OrdMap;
 use navarch_fleet::{BreakerKey, BreakerScope, FleetState, InstanceState, LogTime, Node};
-use navarch_store::liveness::{self, Beat, Liveness};
+use navarch_store::liveness::{self, LastHeartbeat, Liveness};
 
 use crate::breaker::missing_instances::MissingInstances;
 
-/// A node as the leader hears it.
+/// One node's heartbeat status, as observed by the leader.
 #[derive(Clone, Copy)]
 pub(crate) struct NodeHeartbeat<'a> {
     pub(crate) node: &'a Node,
-    /// The latest of its last heartbeat, its registration and the opening of the session.
-    heard_ms: u64,
-    /// One and a half intervals without a beat, or its machine is missing at its provider.
+    /// The latest of the node's last heartbeat, its registration and the start of the leader
+    /// session.
+    last_seen_ms: u64,
+    /// Whether the node has sent no heartbeat for 1.5 intervals, or its machine is missing from the
+    /// provider's listing.
     pub(crate) silent: bool,
-    /// How long it may be silent before it is lost.
+    /// How long the node may be silent before it is declared lost.
     pub(crate) timeout_ms: u64,
-    /// Before this time its silence does not count against it: its breaker was open.
+    /// When the node's breaker last closed. Earlier silence does not count toward the timeout.
     resumed_ms: u64,
-    /// It is lost, and is given up or has a successor that is counted beside it.
+    /// Whether the node is lost and its instance is no longer running or already has a running
+    /// replacement.
     pub(crate) replaced: bool,
 }
 
 impl NodeHeartbeat<'_> {
     pub(crate) fn silent_for_ms(&self, now_ms: u64) -> u64 {
-        now_ms.saturating_sub(self.heard_ms)
+        now_ms.saturating_sub(self.last_seen_ms)
     }
 
-    /// From when on it is silent for `timeouts` of its time-outs that count.
+    /// Returns the log time at which the node will have been silent for `timeouts` heartbeat
+    /// timeouts.
     pub(crate) fn due_ms(&self, timeouts: u64) -> u64 {
-        let counts_from = self.heard_ms.max(self.resumed_ms);
+        let counts_from = self.last_seen_ms.max(self.resumed_ms);
         counts_from.saturating_add(self.timeout_ms.saturating_mul(timeouts))
     }
 }
 
-/// How the leader hears the nodes, at one time.
+/// The heartbeat status of all nodes at one point in time.
 pub(crate) struct HeartbeatSnapshot<'a> {
     fleet: &'a FleetState,
-    beats: OrdMap<u32, Beat>,
+    heartbeats: OrdMap<u32, LastHeartbeat>,
     opened_ms: u64,
-    /// What an earlier leader told a node is not known; it went by the same rule.
+    /// The interval assumed for nodes with no heartbeat in this session. The previous leader
+    /// computed its intervals the same way.
     usual_interval_ms: u32,
-    given_up: HashSet<&'a str>,
+    inactive_instances: HashSet<&'a str>,
     missing: BTreeSet<String>,
-    resumptions: Resumptions<'a>,
+    close_times: BreakerCloseTimes<'a>,
     now_ms: u64,
 }
 
@@ -57,55 +62,56 @@ impl<'a> HeartbeatSnapshot<'a> {
     ) -> Self {
         Self {
             fleet,
-            beats: liveness.by_number(),
+            heartbeats: liveness.by_number(),
             opened_ms: liveness.session_opened_ms(),
             usual_interval_ms: liveness::interval_hint_ms(fleet.settings(), fleet.node_count()),
-            given_up: given_up(fleet),
+            inactive_instances: inactive_instances(fleet),
             missing: missing_instances.all(),
-            resumptions: Resumptions::of(fleet, LogTime::from_ms(now_ms)),
+            close_times: BreakerCloseTimes::of(fleet, LogTime::from_ms(now_ms)),
             now_ms,
         }
     }
 
-    /// Whether the session is old enough to know who is silent: before, nobody can be.
+    /// Returns whether the leader session has lasted long enough for any node to count as silent.
     pub(crate) fn can_judge(&self) -> bool {
         let silence_ms = silence_ms(self.usual_interval_ms);
         self.opened_ms.saturating_add(silence_ms) < self.now_ms
     }
 
-    /// All nodes that should be heard: one whose machine is gone or being given back is silent for a good reason,
-    /// unless it was lost before.
+    /// Returns the nodes that are expected to send heartbeats. Nodes whose instance is failed,
+    /// terminating or terminated are excluded, unless they were already lost.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeHeartbeat<'a>> {
-        let nodes = self.fleet.nodes().filter(|node| self.should_be_heard(node));
-        nodes.map(|node| self.hear(node))
+        let nodes = self.fleet.nodes().filter(|node| self.expects_heartbeats(node));
+        nodes.map(|node| self.status_of(node))
     }
 
-    fn should_be_heard(&self, node: &Node) -> bool {
+    fn expects_heartbeats(&self, node: &Node) -> bool {
         let instance = node.instance_id.as_ref();
-        let leaves = || instance.is_some_and(|id| self.given_up.contains(id.as_str()));
+        let leaves = || instance.is_some_and(|id| self.inactive_instances.contains(id.as_str()));
         !node.is_gone() && (node.is_lost() || !leaves())
     }
 
-    fn hear(&self, node: &'a Node) -> NodeHeartbeat<'a> {
-        let beat = self.beats.get(&node.number.0).copied().unwrap_or_default();
-        // What the log has of this session came from the memory, which is ahead of it.
-        let logged = match beat.seen_ms {
+    fn status_of(&self, node: &'a Node) -> NodeHeartbeat<'a> {
+        let heartbeat = self.heartbeats.get(&node.number.0).copied().unwrap_or_default();
+        // The log is consulted only if this session has no heartbeat, because memory is always at
+        // least as recent.
+        let logged = match heartbeat.seen_ms {
             0 => self.fleet.last_seen(node.number).map_or(0, |seen| seen.at.as_ms()),
             _ => 0,
         };
         let registered_ms = node.registered_at.as_ms();
-        let heard_ms = beat.seen_ms.max(logged).max(registered_ms).max(self.opened_ms);
-        let interval_ms = match beat.told_interval_ms {
+        let last_seen_ms = heartbeat.seen_ms.max(logged).max(registered_ms).max(self.opened_ms);
+        let interval_ms = match heartbeat.told_interval_ms {
             0 => self.usual_interval_ms,
-            told_ms => told_ms,
+            assigned_ms => assigned_ms,
         };
-        let silent_ms = self.now_ms.saturating_sub(heard_ms);
+        let silent_ms = self.now_ms.saturating_sub(last_seen_ms);
         NodeHeartbeat {
             node,
-            heard_ms,
+            last_seen_ms,
             silent: silent_ms >= silence_ms(interval_ms) || self.is_missing(node),
             timeout_ms: liveness::timeout_ms(self.fleet.settings(), interval_ms),
-            resumed_ms: self.resumptions.of_node(node),
+            resumed_ms: self.close_times.of_node(node),
             replaced: node.is_lost() && self.is_replaced(node),
         }
     }
@@ -127,27 +133,27 @@ impl<'a> HeartbeatSnapshot<'a> {
     }
 }
 
-/// How long without a beat is silence: one and a half intervals.
+/// Returns how long a node must go without a heartbeat to count as silent: 1.5 intervals.
 pub(crate) fn silence_ms(interval_ms: u32) -> u64 {
     u64::from(interval_ms).saturating_mul(3) / 2
 }
 
-/// The instances that are gone or being given back: few of all, so that looking each node's up in the fleet's
-/// tables would cost far more.
-fn given_up(fleet: &FleetState) -> HashSet<&str> {
+/// Returns the IDs of failed, terminating and terminated instances. These are few, so collecting
+/// them is cheaper than one instance lookup per node.
+fn inactive_instances(fleet: &FleetState) -> HashSet<&str> {
     let states = [InstanceState::Terminating, InstanceState::Terminated, InstanceState::Failed];
     let instances = states.into_iter().flat_map(|state| fleet.instances_in_state(state));
     instances.map(|instance| instance.id.as_str()).collect()
 }
 
-/// When breakers last closed, in milliseconds.
-struct Resumptions<'a> {
+/// The time at which each breaker last closed, in milliseconds.
+struct BreakerCloseTimes<'a> {
     fleet_ms: u64,
     pools: HashMap<&'a str, u64>,
     zones: HashMap<ZoneName<'a>, u64>,
 }
 
-impl<'a> Resumptions<'a> {
+impl<'a> BreakerCloseTimes<'a> {
     fn of(fleet: &'a FleetState, now: LogTime) -> Self {
         let mut all = Self { fleet_ms: 0, pools: HashMap::new(), zones: HashMap::new() };
         let mut any_zone = false;
@@ -182,10 +188,11 @@ impl<'a> Resumptions<'a> {
     }
 }
 
-/// Two clouds may call their zones the same.
+/// A zone's provider, region and name. Different clouds may use the same zone name.
 pub(crate) type ZoneName<'a> = (&'a str, &'a str, &'a str);
 
-/// The pool that a node counts towards; standalone nodes without one make a group of their own.
+/// Returns the pool that a node is counted in. Standalone nodes without a pool share the empty
+/// name.
 pub(crate) fn pool_of(node: &Node) -> &str {
     node.pool.as_ref().map_or("", |pool| pool.as_str())
 }

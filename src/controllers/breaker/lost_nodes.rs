@@ -23,69 +23,81 @@ use crate::{
 
 const NAME: &str = "lost-nodes";
 const MINUTE_MS: u64 = 60_000;
-/// With nobody beating, a fleet of one or two waits this many time-outs.
-const LONELY_TIMEOUTS: u64 = 10;
+/// Number of heartbeat timeouts to wait before declaring a loss when a fleet of one or two nodes is
+/// entirely silent.
+const TINY_FLEET_TIMEOUTS: u64 = 10;
 
-/// Declares silent nodes lost, but never a mass of them: that is our own trouble until proved otherwise.
+/// The controller that declares silent nodes lost. It does nothing during mass silence, which more
+/// likely indicates a network or control plane problem.
 pub(crate) struct LostNodes {
     liveness: Arc<Liveness>,
     missing_instances: MissingInstances,
-    /// When nodes of each pool were declared lost in the last minute, the earliest first; none before the
-    /// first pass of a session, which begins with what the log tells.
+    /// The times of the last minute's losses per pool, oldest first. `None` until first needed in a
+    /// session, when it is loaded from the fleet state.
     declared_ms: Option<BTreeMap<Option<PoolName>, VecDeque<u64>>>,
-    /// What the last look at all nodes promises.
-    quiet: Quiet,
+    /// When all nodes must next be scanned.
+    next_check: NextLossCheck,
 }
 
-/// Before `until_ms` of LogTime no node can be overdue, as long as the specification is of `spec_revision`: most
-/// passes need not look at a single node.
+/// The earliest log time at which any node can time out, valid while the configuration stays at
+/// `spec_revision`. Passes before that time skip the node scan.
 #[derive(Default)]
-struct Quiet {
+struct NextLossCheck {
     until_ms: u64,
     spec_revision: u64,
 }
 
-impl Quiet {
-    /// What a look at `now_ms` promises. Whoever is heard later is due a whole time-out later at the earliest.
+impl NextLossCheck {
+    /// Computes the next check from a scan at `now_ms`. A node that sends a heartbeat later cannot
+    /// expire within one full timeout.
     fn after(heartbeats: &HeartbeatSnapshot<'_>, fleet: &FleetState, now_ms: u64) -> Self {
-        let anybody = now_ms.saturating_add(fleet.settings().heartbeat_timeout_ms);
+        let upper_bound_ms = now_ms.saturating_add(fleet.settings().heartbeat_timeout_ms);
         let known = heartbeats.nodes().filter(|one| !one.node.is_lost()).map(|one| one.due_ms(1));
-        Self { until_ms: known.fold(anybody, u64::min), spec_revision: fleet.spec_revision() }
+        Self {
+            until_ms: known.fold(upper_bound_ms, u64::min),
+            spec_revision: fleet.spec_revision(),
+        }
     }
 
-    fn holds(&self, fleet: &FleetState, now_ms: u64) -> bool {
+    fn is_pending(&self, fleet: &FleetState, now_ms: u64) -> bool {
         now_ms < self.until_ms && fleet.spec_revision() == self.spec_revision
     }
 }
 
 impl LostNodes {
     pub(crate) fn new(liveness: Arc<Liveness>, missing_instances: MissingInstances) -> Self {
-        Self { liveness, missing_instances, declared_ms: None, quiet: Quiet::default() }
+        Self {
+            liveness,
+            missing_instances,
+            declared_ms: None,
+            next_check: NextLossCheck::default(),
+        }
     }
 
-    /// The nodes to declare lost now.
+    /// Returns the nodes to declare lost in this pass.
     fn plan(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<DeclareLost> {
-        if self.quiet.holds(fleet, now_ms) {
+        if self.next_check.is_pending(fleet, now_ms) {
             return Vec::new();
         }
         let liveness = Arc::clone(&self.liveness);
         let missing_instances = self.missing_instances.clone();
         let heartbeats = HeartbeatSnapshot::new(fleet, (&liveness, &missing_instances), now_ms);
-        self.quiet = Quiet::after(&heartbeats, fleet, now_ms);
-        if self.quiet.holds(fleet, now_ms) {
+        self.next_check = NextLossCheck::after(&heartbeats, fleet, now_ms);
+        if self.next_check.is_pending(fleet, now_ms) {
             return Vec::new();
         }
-        let heard: Vec<_> = heartbeats.nodes().collect();
-        let failure_ratios = FailureRatios::of(fleet, heard.iter().copied(), now_ms);
+        let statuses: Vec<_> = heartbeats.nodes().collect();
+        let failure_ratios = FailureRatios::of(fleet, statuses.iter().copied(), now_ms);
         let now = LogTime::from_ms(now_ms);
-        let timeouts = if failure_ratios.is_lonely() { LONELY_TIMEOUTS } else { 1 };
+        let timeouts = if failure_ratios.is_tiny_and_silent() { TINY_FLEET_TIMEOUTS } else { 1 };
         let mut left: BTreeMap<Option<PoolName>, usize> = BTreeMap::new();
         let mut plan = Vec::new();
-        for one in &heard {
+        for one in &statuses {
             if one.node.is_lost() || one.due_ms(timeouts) > now_ms {
                 continue;
             }
-            // What is recorded outlives this leader; what is seen now may not be recorded yet.
+            // Both checks are needed: a recorded breaker may come from an earlier leader, and a
+            // current outage may not be recorded yet.
             if failure_ratios.breaker_check(one.node).is_some()
                 || fleet.stopped_by(one.node, now).is_some()
             {
@@ -103,8 +115,8 @@ impl LostNodes {
         plan
     }
 
-    /// How many more nodes of a pool of `size` may be declared lost in this minute: so few that staggered
-    /// time-outs cannot slip past the breaker.
+    /// Returns how many more nodes in a pool of `size` may be declared lost this minute. The rate
+    /// limit keeps staggered timeouts from bypassing the breaker.
     fn left(
         &mut self,
         fleet: &FleetState,
@@ -122,11 +134,12 @@ impl LostNodes {
         limit.saturating_sub(times.len())
     }
 
-    /// Whether a node is still as silent as when the plan was made.
+    /// Returns whether a node that is planned to be declared lost is still past its heartbeat
+    /// timeout.
     fn still_silent(&self, fleet: &FleetState, lost: &DeclareLost, now_ms: u64) -> bool {
         let Some(node) = fleet.node(&lost.node_id) else { return false };
-        let told_ms = self.liveness.of(node.number).told_interval_ms;
-        let timeout_ms = liveness::timeout_ms(fleet.settings(), told_ms);
+        let assigned_ms = self.liveness.of(node.number).told_interval_ms;
+        let timeout_ms = liveness::timeout_ms(fleet.settings(), assigned_ms);
         let seen_ms = self.liveness.last_seen_ms(fleet, node.number);
         seen_ms.saturating_add(timeout_ms) <= now_ms
     }
@@ -138,10 +151,11 @@ impl LostNodes {
     }
 }
 
-/// The losses that the log knows of, so that a change of leader does not open the gate anew.
+/// Returns the loss times recorded in the fleet state, so that a leader change does not reset the
+/// rate limit.
 fn logged_losses(fleet: &FleetState) -> BTreeMap<Option<PoolName>, VecDeque<u64>> {
     let mut losses: BTreeMap<Option<PoolName>, VecDeque<u64>> = BTreeMap::new();
-    for node in fleet.nodes_wanting_attention() {
+    for node in fleet.inactive_nodes() {
         if let Heartbeat::Lost(loss) = &node.liveness {
             losses.entry(node.pool.clone()).or_default().push_back(loss.at.as_ms());
         }
@@ -179,7 +193,8 @@ impl Controller for LostNodes {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         for lost in self.plan(&fleet, leader.now_ms()) {
-            // The memory is read again right before each proposal: a beat may have come meanwhile.
+            // Liveness is rechecked just before each proposal, because a heartbeat may have arrived
+            // since planning.
             let now_ms = leader.now_ms();
             if !self.still_silent(&leader.view().fleet, &lost, now_ms) {
                 continue;

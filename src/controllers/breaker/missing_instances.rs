@@ -3,13 +3,14 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The machines that the last complete listing of each provider did not show, by the ids of their records. The orphan
-/// sweep, which lists, and whoever counts what is silent share it; it dies with the session.
+/// The IDs of instances that were absent from each provider's last complete listing. The orphan
+/// sweep writes them, and the breaker counts them as silent. Discarded when the leader session
+/// closes.
 #[derive(Clone, Default)]
 pub(crate) struct MissingInstances(Arc<Mutex<BTreeMap<String, BTreeSet<String>>>>);
 
 impl MissingInstances {
-    /// What a listing of `provider` lacked.
+    /// Replaces the set of instances missing from `provider`'s listing.
     pub(crate) fn listed(&self, provider: &str, missing: impl Iterator<Item = String>) {
         let missing: BTreeSet<_> = missing.collect();
         let mut all = self.lock();
@@ -20,17 +21,17 @@ impl MissingInstances {
         }
     }
 
-    /// Forgets all providers but those.
+    /// Drops the entries of providers for which `is_known` returns false.
     pub(crate) fn retain(&self, is_known: impl Fn(&str) -> bool) {
         self.lock().retain(|provider, _| is_known(provider));
     }
 
-    /// All of them.
+    /// Returns the IDs of the missing instances of all providers.
     pub(crate) fn all(&self) -> BTreeSet<String> {
         self.lock().values().flatten().cloned().collect()
     }
 
-    /// How many there are.
+    /// Returns the total number of missing instances.
     pub(crate) fn count(&self) -> usize {
         self.lock().values().map(BTreeSet::len).sum()
     }

@@ -1,14 +1,14 @@
-//! Silent and failing nodes, and when to stop acting on them.
+//! Detects lost and failing nodes, and suspends remediation when too many fail together.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `missing_instances` | `MissingInstances`: instances that listings lack |
-//! | `heartbeats` | `HeartbeatSnapshot`: which nodes are heard from |
-//! | `failure_ratios` | `FailureRatios`: what part of each pool and zone fails |
-//! | `breaker_check` | `BreakerCheck`: whether a breaker forbids a loss or a replacement |
-//! | `breaker_controller` | controller: opens and closes breakers |
-//! | `lost_nodes` | controller: a silent node is declared lost, a mass of silent nodes is not |
-//! | `digest` | controller: heartbeats survive their leader |
+//! | `missing_instances` | `MissingInstances`: instances that are absent from provider listings |
+//! | `heartbeats` | `HeartbeatSnapshot`: each node's heartbeat status |
+//! | `failure_ratios` | `FailureRatios`: the share of failing nodes per pool and zone |
+//! | `breaker_check` | `BreakerCheck`: whether a breaker blocks a loss or a replacement |
+//! | `breaker_controller` | the controller that opens and closes breakers |
+//! | `lost_nodes` | the controller that declares silent nodes lost, except in a mass outage |
+//! | `digest` | the controller that logs heartbeat digests for the next leader |
 
 pub(super) mod breaker_check;
 pub(super) mod breaker_controller;

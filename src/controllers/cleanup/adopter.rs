@@ -10,20 +10,21 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 use super::ownership::launched_by_another;
 use crate::Providers;
 
-/// `EndAdoption` asks for its report under this name.
+/// `EndAdoption` looks up this controller's report by name.
 const NAME: &str = "adopter";
-/// Between two listings: a person waits for the first, and nobody for the others.
+/// Interval between provider listings in adopt mode.
 const PERIOD: Duration = Duration::from_secs(10);
-/// Between two looks whether the fleet is in adopt mode, which begins with a session or not at all.
-const OUT_OF_USE: Duration = Duration::from_secs(60);
+/// The pass interval outside adopt mode. It can be long because adopt mode never starts in the
+/// middle of a session.
+const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
-/// After a restore: lists every provider for machines that bear our label, and has those that the records do not
-/// know become records.
+/// The controller that runs after a restore. It lists each provider's machines with this cluster's
+/// label and creates instance records for the unknown ones.
 pub(crate) struct Adopter {
     providers: Arc<Providers>,
 }
 
-/// What a provider listed.
+/// The result of listing one provider's machines.
 struct Listing {
     provider: String,
     machines: Result<Vec<Machine>, String>,
@@ -34,7 +35,7 @@ impl Adopter {
         Self { providers }
     }
 
-    /// All listings, complete or with the reason why not.
+    /// Lists the machines of all configured providers concurrently.
     async fn list(&self, fleet: &FleetState) -> Vec<Listing> {
         let configured = fleet.spec().map_or(&[][..], |spec| &spec.providers);
         join_all(configured.iter().map(|spec| self.list_one(fleet, &spec.name))).await
@@ -49,7 +50,8 @@ impl Adopter {
     }
 }
 
-/// Leaves each machine to the provider that launched it, unless that one's listing is complete and lacks it.
+/// Assigns a machine that several providers list to the provider that launched it, unless that
+/// provider's complete listing lacks the machine.
 fn without_duplicates(fleet: &FleetState, mut listings: Vec<Listing>) -> Vec<Listing> {
     let (mut failed, mut listed) = (BTreeSet::new(), BTreeSet::new());
     for Listing { provider, machines } in &listings {
@@ -69,14 +71,14 @@ fn without_duplicates(fleet: &FleetState, mut listings: Vec<Listing>) -> Vec<Lis
     listings
 }
 
-/// What becomes of one machine that bears our label.
+/// The action for one machine that has this cluster's label.
 #[derive(Debug, PartialEq)]
 enum Step {
-    /// The records know it, or it is on its way out.
+    /// The machine already has a record or is terminating.
     Nothing,
     Adopt(Box<AdoptMachine>),
-    /// A person has to look, and why.
-    Puzzle(String),
+    /// The machine needs an operator's attention, for the given reason.
+    NeedsAttention(String),
 }
 
 fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
@@ -84,11 +86,15 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
         return Step::Nothing;
     }
     let label = |key: &str| machine.labels.get(key).cloned().unwrap_or_default();
-    let puzzle = |why: String| Step::Puzzle(format!("machine {} of {provider}: {why}", machine.id));
+    let needs_attention =
+        |why: String| Step::NeedsAttention(format!("machine {} of {provider}: {why}", machine.id));
     let (instance_id, pool) = (label(labels::INSTANCE), label(labels::POOL));
     if instance_id.is_empty() || pool.is_empty() {
         let keys = (labels::INSTANCE, labels::POOL);
-        return puzzle(format!("it bears our label but not both {} and {}", keys.0, keys.1));
+        return needs_attention(format!(
+            "it has this cluster's label but is missing label {} or {}",
+            keys.0, keys.1
+        ));
     }
     if let Some(known) = fleet.instance(&instance_id)
         && let Some(its) = &known.provider_ref
@@ -97,7 +103,9 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
     {
         return match its.as_str() == machine.id {
             true => Step::Nothing,
-            false => puzzle(format!("it says that it is {instance_id}, whose machine is {its}")),
+            false => needs_attention(format!(
+                "it is labeled as instance {instance_id}, whose machine is {its}"
+            )),
         };
     }
     Step::Adopt(Box::new(AdoptMachine {
@@ -122,7 +130,7 @@ impl Controller for Adopter {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        if fleet.adoption().is_some() { PERIOD } else { OUT_OF_USE }
+        if fleet.adoption().is_some() { PERIOD } else { IDLE_PERIOD }
     }
 
     fn works_while_adopting(&self) -> bool {
@@ -135,7 +143,8 @@ impl Controller for Adopter {
         if before.adoption().is_none() {
             return report;
         }
-        // Listed before the records are read: what an earlier pass wrote is in them.
+        // The records are read after the listing, so that they include everything an earlier pass
+        // wrote.
         let listings = self.list(&before).await;
         let fleet = leader.view().fleet;
         let mut seen = 0_usize;
@@ -151,17 +160,17 @@ impl Controller for Adopter {
             for machine in &machines {
                 match step(&fleet, &provider, machine) {
                     Step::Nothing => {}
-                    Step::Puzzle(why) => report.fail(why),
+                    Step::NeedsAttention(why) => report.fail(why),
                     Step::Adopt(adopt) => {
                         let kind = Kind::AdoptMachine(*adopt);
-                        if leader.carry_out([kind], &mut report).await.is_break() {
+                        if leader.apply_steps([kind], &mut report).await.is_break() {
                             return report;
                         }
                     }
                 }
             }
         }
-        report.summary = format!("{seen} machines bear our label");
+        report.summary = format!("{seen} machines have this cluster's label");
         report
     }
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::*;
 use crate::testing::{TestFleet, pool};
 
-/// A machine whose label says that it is `instance` of pool `a`.
+/// Returns a machine that is labeled as `instance` of pool `a`.
 fn machine(id: &str, instance: &str, state: &str) -> Machine {
     let labels = json!({
         labels::CLUSTER: "cluster-1", labels::INSTANCE: instance, labels::POOL: "a",
@@ -21,11 +21,12 @@ fn begin() -> Kind {
     })
 }
 
-/// One running, one terminating and one unanswered instance, and then the restore.
+/// Returns a restored fleet with one running instance, one terminating instance and one unconfirmed
+/// launch.
 fn restored() -> (TestFleet, Adopter) {
     let world = TestFleet::new(vec![pool("a", 0, 4)]);
     world.running("i1", "a");
-    world.bought("i2", "a");
+    world.launched("i2", "a");
     world.accept(Kind::TerminateInstance(TerminateInstance {
         instance_id: "i2".to_owned(),
         ..TerminateInstance::default()
@@ -37,9 +38,8 @@ fn restored() -> (TestFleet, Adopter) {
     (world, adopter)
 }
 
-/// Without it machines that were bought after the snapshot would cost money and belong to nobody.
 #[tokio::test]
-async fn what_the_records_do_not_know_is_adopted_and_nothing_else() {
+async fn only_live_machines_without_a_record_are_adopted() {
     let (world, mut adopter) = restored();
     let listed = || {
         vec![
@@ -60,13 +60,15 @@ async fn what_the_records_do_not_know_is_adopted_and_nothing_else() {
     assert_eq!(state("i4"), Some(InstanceState::PendingRegistration));
     assert_eq!((state("i5"), state("i6")), (None, None));
     world.cloud().list_from_now(listed());
-    assert_eq!(world.reconcile(&mut adopter).steps, 0, "once is enough");
-    assert!(world.cloud().take_calls().is_empty(), "a listing is all that is asked for");
+    assert_eq!(world.reconcile(&mut adopter).steps, 0, "a second pass must adopt nothing");
+    assert!(
+        world.cloud().take_calls().is_empty(),
+        "the adopter must make no provider calls except listings"
+    );
 }
 
-/// Without it an operator would end the mode although a provider was never listed, or a machine fits nowhere.
 #[tokio::test]
-async fn what_cannot_be_told_is_reported() {
+async fn failed_listings_and_unadoptable_machines_are_reported() {
     let (world, mut adopter) = restored();
     let report = world.reconcile(&mut adopter);
     assert!(
@@ -77,7 +79,12 @@ async fn what_cannot_be_told_is_reported() {
     bare.labels.retain(|key, _| key == labels::CLUSTER);
     world.cloud().list_from_now(vec![bare]);
     let report = world.reconcile(&mut adopter);
-    assert!(report.last_error.contains("machine m-0 of cloud: it bears"), "{report:?}");
+    assert!(
+        report
+            .last_error
+            .contains("machine m-0 of cloud: it has this cluster's label but is missing"),
+        "{report:?}"
+    );
     world.cloud().list_from_now(vec![machine("m-9", "i1", "running")]);
     let report = world.reconcile(&mut adopter);
     assert!(report.last_error.contains("whose machine is m-i1"), "{report:?}");
@@ -88,9 +95,9 @@ async fn what_cannot_be_told_is_reported() {
     assert!(report.last_error.contains("pool zzz is not configured"), "{report:?}");
 }
 
-/// Without it a cloud that ignores the filter would have somebody else's machines become ours.
+/// A provider may ignore the label filter and list machines of other clusters.
 #[tokio::test]
-async fn somebody_elses_machine_is_not_adopted() {
+async fn machine_of_another_cluster_is_not_adopted() {
     let (world, mut adopter) = restored();
     let mut theirs = machine("m-9", "i9", "running");
     theirs.labels.insert(labels::CLUSTER.to_owned(), "cluster-2".to_owned());
@@ -100,9 +107,8 @@ async fn somebody_elses_machine_is_not_adopted() {
     assert!(world.fleet().instance("i9").is_none());
 }
 
-/// Without it a fleet at work would list every provider for nothing, or stand still for ever.
 #[tokio::test]
-async fn outside_of_adopt_mode_nothing_is_listed() {
+async fn adopter_lists_nothing_outside_adopt_mode() {
     let (world, mut adopter) = restored();
     world.accept(Kind::EndAdoption(EndAdoption {}));
     world.cloud().list_from_now(vec![machine("m-i4", "i4", "running")]);
@@ -110,9 +116,8 @@ async fn outside_of_adopt_mode_nothing_is_listed() {
     assert!(world.fleet().instance("i4").is_none());
 }
 
-/// Without it a controller that buys, gives back, gives up or scales could run while a person looks.
 #[test]
-fn only_these_work_while_a_restored_fleet_stands_still() {
+fn only_allowlisted_controllers_run_in_adopt_mode() {
     let (world, _) = restored();
     let parts = crate::ControllerParts {
         liveness: Arc::clone(&world.liveness),
@@ -133,7 +138,7 @@ fn only_these_work_while_a_restored_fleet_stands_still() {
 }
 
 #[tokio::test]
-async fn a_machine_that_two_providers_list_is_adopted_by_the_one_that_launched_it() {
+async fn machine_listed_by_two_providers_is_adopted_by_launching_provider() {
     let (world, mut adopter) = restored();
     let mut listed = machine("m-i9", "i9", "running");
     listed.labels.insert(labels::PROVIDER.to_owned(), "other".to_owned());

@@ -7,28 +7,29 @@ use navarch_provider::{Machine, labels};
 use super::ownership::label;
 use crate::scheduling::schedulers::Schedulers;
 
-/// The pool of an orphan that has no pool label.
+/// The pool name recorded for an orphan that has no pool label.
 const NO_POOL: &str = "orphans";
 
-/// Decides what must happen before a machine that no open record matches can be terminated.
+/// Decides what must happen before a machine without an active instance record can be terminated.
 pub(super) struct Disposal<'a> {
     fleet: &'a FleetState,
     schedulers: &'a Schedulers,
     now_ms: u64,
-    /// Standalone nodes, by the instance that their agent names.
+    /// Standalone nodes, keyed by the instance label that their agent reports.
     by_instance: BTreeMap<String, &'a Arc<Node>>,
 }
 
-/// Why a machine is not terminated yet.
+/// The reason an orphaned machine cannot be terminated yet.
 pub(super) enum Obstacle {
-    /// Its node has to be drained. The step starts that drain; none: it has begun.
+    /// The machine's node must be drained first. Contains the proposal that starts the drain, or
+    /// `None` if it has already started.
     Drain(NodeId, Option<Box<Kind>>),
-    /// It is left alone, for this reason.
+    /// The machine is kept, for the given reason.
     Kept(String),
 }
 
 impl<'a> Disposal<'a> {
-    /// Goes through all nodes.
+    /// Indexes the standalone nodes, which scans the whole fleet.
     pub(super) fn new(fleet: &'a FleetState, schedulers: &'a Schedulers, now_ms: u64) -> Self {
         let named = |node: &'a Arc<Node>| {
             Some((node.inventory().metadata?.labels.remove(INSTANCE_LABEL)?, node))
@@ -37,7 +38,7 @@ impl<'a> Disposal<'a> {
         Self { fleet, schedulers, now_ms, by_instance }
     }
 
-    /// Returns none if the machine can be terminated now.
+    /// Returns what blocks terminating `machine`, or `None` if it can be terminated now.
     pub(super) fn obstacle(&self, machine: &Machine) -> Option<Obstacle> {
         let pool = label(machine, labels::POOL).unwrap_or(NO_POOL);
         if self.fleet.pool(pool).is_some_and(|pool| pool.paused) {
@@ -67,12 +68,14 @@ impl<'a> Disposal<'a> {
     }
 }
 
-/// A node that is joined to an instance runs on that instance's machine, even if another cloud has a machine with the same id.
+/// Returns whether `node` is live and has no instance. A node with an instance runs on that
+/// instance's machine, even if another cloud has a machine with the same ID.
 fn is_standalone(node: &&Arc<Node>) -> bool {
     node.instance_id.is_none() && !node.is_gone()
 }
 
-/// The drain has no deadline, because nothing is wrong with the machine.
+/// Builds the proposal that drains an orphan's node. The drain has no deadline, because the machine
+/// is healthy.
 fn drain(node: &Node, machine: &Machine) -> Kind {
     Kind::DrainNode(DrainNode {
         node_id: node.id.to_string(),
@@ -84,7 +87,8 @@ fn drain(node: &Node, machine: &Machine) -> Kind {
     })
 }
 
-/// Gives an orphan a record, under which it is terminated, or only reports it.
+/// Builds the proposal that records an orphan for termination, or only reports it if `report_only`
+/// is set.
 pub(super) fn record(
     provider: &str,
     machine: &Machine,

@@ -9,85 +9,91 @@ use navarch_host::Instant;
 use navarch_provider::{Machine, MachineState, labels};
 
 use super::ownership::is_recorded_elsewhere;
-use crate::provisioning::unresolved_orders::UnresolvedOrders;
+use crate::provisioning::unresolved_launches::UnresolvedLaunches;
 
-/// Two listings count as two when they are further apart than this.
-const APART: Duration = Duration::from_secs(60);
-/// Up to this many missing machines are never a mass.
+/// Minimum time between two listings for the second to confirm the first.
+const MIN_LISTING_GAP: Duration = Duration::from_secs(60);
+/// This many missing machines or fewer never count as a provider outage.
 const FEW: usize = 2;
-/// At most this part of a pool (but at least one machine) is taken for gone after one listing, in percent.
+/// Maximum percentage of a pool that one listing can mark as gone. At least one machine is always
+/// allowed.
 const GONE_PERCENT: usize = 10;
 
-/// What the complete listings of one provider showed so far that the records do not explain.
+/// Tracks mismatches between one provider's complete listings and the instance records.
 #[derive(Default)]
 pub(crate) struct ListingHistory {
-    /// Machines without a record, or with one that is closed, and since when listings show them.
+    /// Listed machines without an active record, with the time each was first listed.
     unexplained: BTreeMap<String, Instant>,
-    /// Records without a machine, and since when listings lack it.
+    /// Instances whose machine is not listed, with the time each was first missing.
     absent: BTreeMap<String, Instant>,
-    /// Orders that were given up waiting for, and since when listings do not show their tag.
+    /// Overdue launch requests, with the time a listing first lacked each one's instance label.
     unanswered: BTreeMap<String, Instant>,
 }
 
-/// What should be done after a listing.
+/// The mismatches found by comparing a listing with the instance records.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Findings {
-    /// Listed machines with the id of the open launch request that they answer.
+    /// Listed machines that fulfill a pending launch request, with that request's instance ID.
     pub(crate) answers: Vec<(String, Machine)>,
-    /// Machines that two listings show although their record is closed, with its id.
+    /// Machines that appear in two listings although their instance record is closed, with the
+    /// instance ID.
     pub(crate) late: Vec<(String, Machine)>,
-    /// Machines that no record explains, seen twice and old enough.
+    /// Machines without a record that appear in two listings and have reached the minimum orphan
+    /// age.
     pub(crate) orphans: Vec<Machine>,
-    /// Records whose machine two listings lack.
+    /// Instances whose machine is listed as terminated or is missing from two listings.
     pub(crate) absent: Vec<Absence>,
-    /// Why nothing is concluded yet from what is missing.
+    /// A message, if so many machines are missing that acting on them is postponed.
     pub(crate) mass_absence: Option<String>,
 }
 
-/// A record whose machine seems to be gone.
+/// An instance whose machine appears to be gone.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Absence {
     pub(crate) instance: Arc<Instance>,
-    /// No listing has shown it for the window of the breakers: their doubt is over.
+    /// Whether the machine has been missing for a full breaker window, after which breakers no
+    /// longer delay failing it.
     pub(crate) lasting: bool,
 }
 
-/// How a listed machine and the records fit.
-enum Fit {
+/// How a listed machine relates to the instance records.
+enum ListingMatch {
     Explained,
-    /// It is what the open order with this id bought.
+    /// The machine fulfills the pending launch request with this instance ID.
     Answers(String),
-    /// It is of the order with this id, which is closed. A listing may lag, so it needs a second look.
+    /// The machine belongs to the closed instance record with this ID. Listings can lag, so a
+    /// second listing must confirm this.
     Late(String),
     Orphan,
 }
 
 impl ListingHistory {
-    /// Whether anything needs a second look.
+    /// Returns whether any mismatch still needs to be confirmed by another listing.
     pub(crate) fn suspects(&self) -> bool {
         !(self.unexplained.is_empty() && self.absent.is_empty() && self.unanswered.is_empty())
     }
 
-    /// Whether the last listing showed a machine with this id that no record explains.
+    /// Returns whether the last listing showed this machine without a matching record.
     pub(super) fn has_unexplained(&self, machine_id: &str) -> bool {
         self.unexplained.contains_key(machine_id)
     }
 
-    /// Forgets a machine that is being terminated, so that one lagging listing does not reopen its record.
+    /// Forgets a machine that is being terminated, so that one lagging listing does not reopen its
+    /// record.
     pub(super) fn forget(&mut self, machine_id: &str) {
         self.unexplained.remove(machine_id);
     }
 
-    /// The ids of the records whose machine the last listing lacked.
+    /// Returns the IDs of the instances whose machine was missing from the last listing.
     pub(crate) fn absent(&self) -> impl Iterator<Item = String> {
         self.absent.keys().cloned()
     }
 
-    /// The launch requests of `provider` that two complete listings do not show, and that are unneeded or have been in doubt for
-    /// longer than the launch timeout.
+    /// Returns the launch requests at `provider` that two complete listings do not show and that
+    /// are either unneeded or unconfirmed past the launch timeout.
     pub(crate) fn unanswered(
         &mut self,
-        (fleet, unresolved_orders): (&FleetState, &UnresolvedOrders),
+        (fleet, unresolved_orders): (&FleetState, &UnresolvedLaunches),
         provider: &str,
         machines: &[Machine],
         (now, log_now): (Instant, LogTime),
@@ -109,18 +115,19 @@ impl ListingHistory {
         let open: Vec<&Arc<Instance>> = open.collect();
         let ids: BTreeSet<&str> = open.iter().map(|instance| instance.id.as_str()).collect();
         self.unanswered.retain(|id, _| ids.contains(id.as_str()));
-        let mut given_up = Vec::new();
+        let mut abandoned = Vec::new();
         for instance in open {
             let id = instance.id.as_str().to_owned();
             let since = *self.unanswered.entry(id).or_insert(now);
-            if now.since(since) > APART {
-                given_up.push(Arc::clone(instance));
+            if now.since(since) > MIN_LISTING_GAP {
+                abandoned.push(Arc::clone(instance));
             }
         }
-        given_up
+        abandoned
     }
 
-    /// Takes in a complete listing of `provider`, made before `fleet` was read.
+    /// Compares a complete listing of `provider` with the records. The listing must be older than
+    /// `fleet`.
     pub(crate) fn compare(
         &mut self,
         fleet: &FleetState,
@@ -136,18 +143,18 @@ impl ListingHistory {
             if explained || !machine.state.is_live() {
                 continue;
             }
-            let late = match fit(fleet, provider, machine) {
-                Fit::Explained => continue,
-                Fit::Answers(id) => {
+            let late = match match_machine(fleet, provider, machine) {
+                ListingMatch::Explained => continue,
+                ListingMatch::Answers(id) => {
                     findings.answers.push((id, machine.clone()));
                     continue;
                 }
-                Fit::Late(id) => Some(id),
-                Fit::Orphan => None,
+                ListingMatch::Late(id) => Some(id),
+                ListingMatch::Orphan => None,
             };
             seen.insert(machine.id.as_str());
             let first = *self.unexplained.entry(machine.id.clone()).or_insert(now);
-            if now.since(first) <= APART {
+            if now.since(first) <= MIN_LISTING_GAP {
                 continue;
             }
             match late {
@@ -163,8 +170,8 @@ impl ListingHistory {
         findings
     }
 
-    /// The records whose machine was listed as ended, or has not been listed for long enough; and why nothing is concluded
-    /// of the others, if so many are missing that the provider may be in trouble.
+    /// Returns the instances whose machine is listed as terminated or has been missing long enough.
+    /// Also returns a message if so many are missing that the provider may have an outage.
     fn miss(
         &mut self,
         fleet: &FleetState,
@@ -176,7 +183,7 @@ impl ListingHistory {
         let missing = records.missing();
         self.note_absent(ended.iter().chain(&missing).map(|instance| instance.id.as_str()), now);
         let settings = fleet.settings();
-        let window = Duration::from_millis(settings.breaker_window_ms).max(APART);
+        let window = Duration::from_millis(settings.breaker_window_ms).max(MIN_LISTING_GAP);
         let is_mass = missing.len() > FEW
             && missing.len() * 100 > expected * settings.breaker_open_percent as usize;
         let mut too_soon = false;
@@ -188,7 +195,7 @@ impl ListingHistory {
             let since = self.absent.get(instance.id.as_str()).copied().unwrap_or(now);
             let lasting = now.since(since) > window;
             too_soon |= !lasting;
-            if now.since(since) <= APART || (is_mass && !lasting) {
+            if now.since(since) <= MIN_LISTING_GAP || (is_mass && !lasting) {
                 continue;
             }
             let pool = instance.pool.as_str();
@@ -202,7 +209,8 @@ impl ListingHistory {
         }
         let mass = (is_mass && too_soon).then(|| {
             format!(
-                "its listing lacks {} of {expected} machines: nothing is concluded from that for {} s",
+                "its listing lacks {} of {expected} machines: waiting {} s before treating them \
+                 as gone",
                 missing.len(),
                 window.as_secs()
             )
@@ -210,7 +218,7 @@ impl ListingHistory {
         (absent, mass)
     }
 
-    /// Remembers since when machines are absent.
+    /// Records when each instance was first missing, and forgets instances that have reappeared.
     fn note_absent<'a>(&mut self, ids: impl Iterator<Item = &'a str>, now: Instant) {
         let ids: BTreeSet<&str> = ids.collect();
         self.absent.retain(|id, _| ids.contains(id.as_str()));
@@ -220,13 +228,14 @@ impl ListingHistory {
     }
 }
 
-/// The records that may have a machine at one provider, by the provider's reference, which a listing crosses out.
-/// Looking each machine up in the fleet's own tables would take ten times as long.
+/// The instances that may have a machine at one provider, keyed by provider reference. Entries are
+/// removed as a listing matches them. This index is ten times faster than looking up each machine
+/// in the fleet state.
 struct Records<'a> {
     open: HashMap<&'a str, &'a Arc<Instance>>,
-    /// Those that were listed as ended.
+    /// Instances whose machine was listed as terminated.
     ended: Vec<&'a Arc<Instance>>,
-    /// How many machines the provider should list.
+    /// The number of machines that the provider should list.
     expected: usize,
 }
 
@@ -244,7 +253,7 @@ impl<'a> Records<'a> {
         records
     }
 
-    /// Crosses a listed machine out; whether a record explains it.
+    /// Removes the record that matches a listed machine, and returns whether there was one.
     fn find(&mut self, machine: &Machine) -> bool {
         let Some(instance) = self.open.remove(&*machine.id) else { return false };
         if machine.state == MachineState::Terminated && should_be_listed(instance) {
@@ -253,7 +262,7 @@ impl<'a> Records<'a> {
         true
     }
 
-    /// Those of machines that should have been listed, by id.
+    /// Returns the instances whose machine should have been listed but was not, sorted by ID.
     fn missing(self) -> Vec<&'a Arc<Instance>> {
         let mut missing: Vec<_> =
             self.open.into_values().filter(|instance| should_be_listed(instance)).collect();
@@ -262,7 +271,8 @@ impl<'a> Records<'a> {
     }
 }
 
-/// Those that are being given back are the terminator's.
+/// Returns whether the provider should list the instance's machine. Terminating and failed
+/// instances are left to the terminator.
 fn should_be_listed(instance: &Instance) -> bool {
     match instance.state {
         InstanceState::PendingRegistration | InstanceState::Running => true,
@@ -273,25 +283,25 @@ fn should_be_listed(instance: &Instance) -> bool {
     }
 }
 
-fn fit(fleet: &FleetState, provider: &str, machine: &Machine) -> Fit {
+fn match_machine(fleet: &FleetState, provider: &str, machine: &Machine) -> ListingMatch {
     let by_ref = fleet.instance_by_ref(provider, &machine.id);
     if by_ref.is_some_and(|instance| instance.may_have_machine()) {
-        return Fit::Explained;
+        return ListingMatch::Explained;
     }
     let labelled = machine.labels.get(labels::INSTANCE).and_then(|id| fleet.instance(id));
     let labelled = labelled.filter(|instance| instance.provider.as_str() == provider);
     let is_awaited = labelled.is_some_and(|one| one.state == InstanceState::Provisioning);
     if !is_awaited && is_recorded_elsewhere(fleet, provider, machine) {
-        return Fit::Explained;
+        return ListingMatch::Explained;
     }
     match labelled.or(by_ref) {
-        // It has another machine, and one order is one machine.
-        Some(instance) if has_another(instance, machine) => Fit::Orphan,
+        // The instance already has a different machine, and a launch request yields only one.
+        Some(instance) if has_another(instance, machine) => ListingMatch::Orphan,
         Some(instance) if instance.may_have_machine() => {
-            Fit::Answers(instance.id.as_str().to_owned())
+            ListingMatch::Answers(instance.id.as_str().to_owned())
         }
-        Some(instance) => Fit::Late(instance.id.as_str().to_owned()),
-        None => Fit::Orphan,
+        Some(instance) => ListingMatch::Late(instance.id.as_str().to_owned()),
+        None => ListingMatch::Orphan,
     }
 }
 
@@ -300,8 +310,8 @@ fn has_another(instance: &Instance, machine: &Machine) -> bool {
     instance.may_have_machine() && reference.is_some_and(|one| one.as_str() != machine.id)
 }
 
-/// Whether a machine is older than the configured least age; of one whose provider does not tell its age, what
-/// counts is how long it has been seen.
+/// Returns whether a machine has reached the minimum orphan age. If the provider reports no
+/// creation time, the age is measured from the first listing.
 fn is_old(
     fleet: &FleetState,
     machine: &Machine,

@@ -1,15 +1,15 @@
-//! What has to go: instances, records, and machines without a record.
+//! Terminates instances and orphaned machines, and deletes old records.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
 //! | `listing_history` | `ListingHistory`: compares a provider's listings with the records |
-//! | `ownership` | which provider a listed machine belongs to |
-//! | `disposal` | `Disposal`: what must happen before an orphan is terminated |
-//! | `vanished` | fails records whose machine is gone |
-//! | `orphans` | controller: providers have what the records say, and nothing else of ours |
-//! | `terminator` | controller: failed and terminating instances are gone at their provider |
-//! | `adopter` | controller: after a restore, unknown machines become records |
-//! | `retention` | controller: old records go, and what has a deadline ends |
+//! | `ownership` | determines which provider a listed machine belongs to |
+//! | `disposal` | `Disposal`: the preconditions for terminating an orphan |
+//! | `vanished` | fails instances whose machine is gone |
+//! | `orphans` | the controller that reconciles provider listings with instance records |
+//! | `terminator` | the controller that terminates failed and terminating instances |
+//! | `adopter` | the controller that creates records for unknown machines after a restore |
+//! | `retention` | the controller that deletes old records and enforces expiry times |
 
 pub(super) mod adopter;
 mod disposal;

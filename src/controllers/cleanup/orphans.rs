@@ -1,4 +1,4 @@
-//! Compares what the providers have with what the records say, both ways.
+//! Reconciles provider listings with instance records, in both directions.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,59 +25,61 @@ use crate::{
         listing_history::{Findings, ListingHistory},
         ownership::{label, launched_by_another},
     },
-    provisioning::{order_answer, shortage, unresolved_orders::UnresolvedOrders},
+    provisioning::{launch_response, shortage, unresolved_launches::UnresolvedLaunches},
     scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "orphans";
-/// How often it looks whether a listing is due.
+/// How often the controller checks whether a listing is due.
 const PERIOD: Duration = Duration::from_secs(5);
-/// How long one pass waits for listings; later ones are taken up by the next pass.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
-/// Where a listing raised a suspicion, the next one follows sooner than the configured interval: it must be more
-/// than 60 s younger to count.
-const LOOK_AGAIN: Duration = Duration::from_secs(65);
-/// How many of the orphans that are kept `navarch status` names.
-const MOST_NAMED: usize = 3;
+/// How long one pass waits for listings. The next pass handles listings that finish later.
+pub(super) const PASS_TIMEOUT: Duration = Duration::from_secs(2);
+/// Delay before relisting a provider whose listing showed a mismatch. Two listings must be more
+/// than 60 s apart to confirm one.
+const RELIST_DELAY: Duration = Duration::from_secs(65);
+/// Maximum number of retained orphans that `navarch status` lists by name.
+const MAX_NAMED: usize = 3;
 
 type Listed = (String, Result<Vec<Machine>, ProviderError>);
 
-/// Gives back machines of ours that no record explains, and fails records whose machine is gone.
+/// The controller that terminates this cluster's machines that have no record, and fails instances
+/// whose machine is gone.
 pub(crate) struct Orphans {
     pub(super) liveness: Arc<Liveness>,
     pub(super) providers: Arc<Providers>,
-    unresolved_orders: UnresolvedOrders,
+    unresolved_orders: UnresolvedLaunches,
     pub(super) missing_instances: MissingInstances,
     schedulers: Schedulers,
-    /// Listings under way; they outlive the pass that began them.
+    /// In-flight listings, which may outlive the pass that started them.
     under_way: FuturesUnordered<BoxFuture<'static, Listed>>,
-    asking: BTreeSet<String>,
-    /// What earlier listings of this session showed, by provider.
-    known: BTreeMap<String, Known>,
+    listing_providers: BTreeSet<String>,
+    /// The sweep state of each provider in this session.
+    known: BTreeMap<String, SweepState>,
 }
 
 #[derive(Default)]
-struct Known {
+struct SweepState {
     listing_history: ListingHistory,
-    /// When the provider is listed next; none: at once.
+    /// When the provider is next listed. `None` means immediately.
     next: Option<Instant>,
-    /// Orphans that were told of and are left as they are.
+    /// Orphans that have been reported and are left running.
     reported: BTreeSet<String>,
     /// Nodes whose machines are terminated after their drain.
     draining: Vec<NodeId>,
-    /// Which machines of the last listing are not terminated yet, and why.
+    /// One message for each machine in the last listing whose termination is blocked.
     kept: Vec<String>,
 }
 
-impl Known {
-    /// A listing is due at its time, and when a drain that it started has ended.
+impl SweepState {
+    /// Returns whether a listing is due: on schedule, or as soon as an orphan's node has drained.
     fn is_due(&self, fleet: &FleetState, now: Instant) -> bool {
         let mut nodes = self.draining.iter().filter_map(|id| fleet.node(id.as_str()));
         self.next.is_none_or(|next| next <= now)
             || nodes.any(|node| matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained))
     }
 
-    /// Notes why a machine is not terminated yet. Returns the step that starts its drain, if that is next.
+    /// Records why a machine is not terminated yet. Returns the proposal that starts its drain, if
+    /// one is needed.
     fn wait(&mut self, machine: &Machine, obstacle: Obstacle) -> Option<Kind> {
         let (why, step) = match obstacle {
             Obstacle::Kept(why) => (why, None),
@@ -97,54 +99,54 @@ impl Orphans {
         Self {
             liveness,
             providers,
-            unresolved_orders: UnresolvedOrders::default(),
+            unresolved_orders: UnresolvedLaunches::default(),
             missing_instances: MissingInstances::default(),
             schedulers: Schedulers::default(),
             under_way: FuturesUnordered::new(),
-            asking: BTreeSet::new(),
+            listing_providers: BTreeSet::new(),
             known: BTreeMap::new(),
         }
     }
 
-    /// The same, which knows by `unresolved_orders` what the provisioner has asked.
-    pub(crate) fn told_by(self, unresolved_orders: UnresolvedOrders) -> Self {
+    /// Shares the provisioner's record of unconfirmed launch requests with this controller.
+    pub(crate) fn with_unresolved_launches(self, unresolved_orders: UnresolvedLaunches) -> Self {
         Self { unresolved_orders, ..self }
     }
 
-    /// The same, which tells `missing_instances` what listings lack.
-    pub(crate) fn telling(self, missing_instances: MissingInstances) -> Self {
+    /// Makes the controller publish instances that are absent from listings to `missing_instances`.
+    pub(crate) fn with_missing_instances(self, missing_instances: MissingInstances) -> Self {
         Self { missing_instances, ..self }
     }
 
-    /// The same, which keeps machines on which a scheduler runs work.
-    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
+    /// Makes the controller keep orphaned machines on which a scheduler is running work.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 
     fn describe_kept(&self) -> String {
         let mut kept = self.known.values().flat_map(|known| &known.kept);
-        let named: Vec<&str> = kept.by_ref().take(MOST_NAMED).map(String::as_str).collect();
+        let named: Vec<&str> = kept.by_ref().take(MAX_NAMED).map(String::as_str).collect();
         match kept.count() {
             0 => named.join("; "),
             more => format!("{}; and {more} more", named.join("; ")),
         }
     }
 
-    /// Begins the listings that are due.
+    /// Starts the listings that are due.
     fn begin(&mut self, fleet: &FleetState, now: Instant, report: &mut Report) {
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.providers);
         self.known.retain(|name, _| specs.iter().any(|spec| spec.name == *name));
         self.missing_instances.retain(|name| specs.iter().any(|spec| spec.name == name));
         for spec in specs {
             let known = self.known.entry(spec.name.clone()).or_default();
-            if !known.is_due(fleet, now) || self.asking.contains(&spec.name) {
+            if !known.is_due(fleet, now) || self.listing_providers.contains(&spec.name) {
                 continue;
             }
             (known.draining, known.kept) = (Vec::new(), Vec::new());
             match self.providers.list(fleet, &spec.name) {
                 Ok(listing) => {
                     let name = spec.name.clone();
-                    self.asking.insert(name.clone());
+                    self.listing_providers.insert(name.clone());
                     self.under_way.push(listing.map(|listed| (name, listed)).boxed());
                 }
                 Err(reason) => {
@@ -155,14 +157,15 @@ impl Orphans {
         }
     }
 
-    /// The state is read after the listing: whatever was listed had its record before.
+    /// Handles a finished listing. The fleet state is read after the listing, so every listed
+    /// machine's record is already in it.
     async fn conclude(
         &mut self,
         leader: &LeaderSession,
         (name, listed): Listed,
         report: &mut Report,
     ) {
-        self.asking.remove(&name);
+        self.listing_providers.remove(&name);
         let clock = leader.store().clock();
         let now = clock.now();
         let fleet = leader.view().fleet;
@@ -170,7 +173,8 @@ impl Orphans {
         let machines = match listed {
             Ok(machines) => machines,
             Err(error) => {
-                // What an earlier listing lacked may be back, and must not keep a breaker open.
+                // Machines missing from an earlier listing may have reappeared, so they must not
+                // keep a breaker open.
                 self.missing_instances.listed(&name, std::iter::empty());
                 known.next = Some(now + interval(&fleet));
                 report.fail(format!("{name} cannot be listed: {error}"));
@@ -178,7 +182,7 @@ impl Orphans {
             }
         };
         if let Some(newer) = newer_group(&fleet, &machines) {
-            let _ = leader.carry_out([newer], report).await;
+            let _ = leader.apply_steps([newer], report).await;
             return;
         }
         let findings =
@@ -187,20 +191,21 @@ impl Orphans {
         let forgets = self.providers.get(&fleet, &name).is_ok_and(|one| !one.remembers_orders());
         let times = (now, LogTime::from_ms(leader.now_ms()));
         let orders = (&*fleet, &self.unresolved_orders);
-        let mut given_up = known.listing_history.unanswered(orders, &name, &machines, times);
-        // Any other request is sent again under the same key until the provider answers.
+        let mut abandoned = known.listing_history.unanswered(orders, &name, &machines, times);
+        // All other launch requests are retried with the same idempotency key until the provider
+        // responds.
         let unresolved = &self.unresolved_orders;
-        given_up.retain(|order| {
+        abandoned.retain(|order| {
             forgets || unresolved.is_refused(&order.id) || unresolved.is_unneeded(&order.id)
         });
         known.next = Some(
-            now + if known.listing_history.suspects() { LOOK_AGAIN } else { interval(&fleet) },
+            now + if known.listing_history.suspects() { RELIST_DELAY } else { interval(&fleet) },
         );
         if let Some(mass) = &findings.mass_absence {
             report.fail(format!("{name}: {mass}"));
         }
-        let given_up: Vec<_> = given_up.iter().map(|one| unanswered(one)).collect();
-        if leader.carry_out(given_up, report).await.is_continue() {
+        let abandoned: Vec<_> = abandoned.iter().map(|one| unanswered(one)).collect();
+        if leader.apply_steps(abandoned, report).await.is_continue() {
             self.act(leader, &name, findings, report).await;
         }
     }
@@ -216,19 +221,19 @@ impl Orphans {
         let mut steps = Vec::new();
         for (id, machine) in findings.answers {
             if let Some(instance) = fleet.instance(&id) {
-                steps.extend(order_answer::bought(&fleet, instance, machine));
+                steps.extend(launch_response::record_launch(&fleet, instance, machine));
             }
         }
         if !(findings.late.is_empty() && findings.orphans.is_empty()) {
             steps.extend(self.dispose(leader, name, findings.late, findings.orphans));
         }
-        if leader.carry_out(steps, report).await.is_break() {
+        if leader.apply_steps(steps, report).await.is_break() {
             return;
         }
         self.fail_vanished(leader, name, findings.absent, report).await;
     }
 
-    /// Plans the termination of machines whose record is closed, and of those without one.
+    /// Plans the termination of machines that have a closed record or no record.
     fn dispose(
         &mut self,
         leader: &LeaderSession,
@@ -237,7 +242,8 @@ impl Orphans {
         mut orphans: Vec<Machine>,
     ) -> Vec<Kind> {
         let fleet = leader.view().fleet;
-        // The provider that launched a machine decides about it, by its own mode, if it lists the machine too.
+        // If the provider that launched a machine also lists it, that provider's settings decide
+        // what happens to it.
         orphans.retain(|machine| {
             let owner =
                 launched_by_another(&fleet, name, machine).and_then(|one| self.known.get(one));
@@ -252,7 +258,7 @@ impl Orphans {
             match disposal.obstacle(&machine) {
                 None => {
                     known.listing_history.forget(&machine.id);
-                    steps.extend(order_answer::bought(&fleet, instance, machine));
+                    steps.extend(launch_response::record_launch(&fleet, instance, machine));
                 }
                 Some(_) if is_observed => {}
                 Some(obstacle) => steps.extend(known.wait(&machine, obstacle)),
@@ -283,16 +289,18 @@ fn interval(fleet: &FleetState) -> Duration {
     Duration::from_millis(fleet.settings().orphan_sweep_interval_ms)
 }
 
-/// That a group which was restored later than this one has bought a machine, if any has.
+/// Returns a `StandDown` proposal if a listed machine was launched by a group restored more
+/// recently than this one.
 fn newer_group(fleet: &FleetState, machines: &[Machine]) -> Option<Kind> {
     let restored_ms = |machine: &Machine| label(machine, labels::RESTORED)?.parse::<u64>().ok();
-    let bought = machines.iter().filter_map(|one| Some((restored_ms(one)?, one)));
-    let (restored_ms, machine) = bought.max_by_key(|(restored_ms, _)| *restored_ms)?;
+    let restored_machines = machines.iter().filter_map(|one| Some((restored_ms(one)?, one)));
+    let (restored_ms, machine) = restored_machines.max_by_key(|(restored_ms, _)| *restored_ms)?;
     let stand_down = StandDown { restored_ms, machine: machine.id.clone() };
     (fleet.level() > 0 && restored_ms > fleet.restored_ms()).then_some(Kind::StandDown(stand_down))
 }
 
-/// The id that a machine was ordered under, which would do, unless it is that of a record with another machine.
+/// Returns the machine's instance label for use as its record ID, unless another record already has
+/// that ID.
 fn free_id<'a>(fleet: &FleetState, machine: &'a Machine) -> Option<&'a str> {
     label(machine, labels::INSTANCE).filter(|id| fleet.instance(id).is_none())
 }
@@ -328,7 +336,7 @@ impl Controller for Orphans {
         let mut report = Report::default();
         let clock = leader.store().clock().clone();
         self.begin(&leader.view().fleet, clock.now(), &mut report);
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         while let Ok(Some(listed)) = clock.timeout_at(until, self.under_way.next()).await {
             self.conclude(leader, listed, &mut report).await;
         }

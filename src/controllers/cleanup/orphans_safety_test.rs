@@ -1,4 +1,5 @@
-//! The orphan sweep terminates no machine that has a record or may run a job.
+//! Tests that the orphan sweep never terminates a machine that has a record or may be running a
+//! job.
 
 use navarch_fleet::InstanceState;
 use navarch_proto::fleet::{ApplyFleetSpec, CordonNode, FinishDrain, PausePool, RecordTermination};
@@ -11,7 +12,7 @@ use crate::testing::{TestFleet, pool, pool_provider, spec};
 
 const OURS: (&str, &str) = (labels::CLUSTER, MINE);
 
-/// Both providers use one account, so each lists all machines.
+/// Makes both providers list `machines`, as if they shared one cloud account.
 fn list_at_both(world: &TestFleet, machines: &[Machine]) {
     world.clouds.values().for_each(|cloud| cloud.list_from_now(machines.to_vec()));
 }
@@ -25,7 +26,7 @@ async fn machines_of_another_provider_on_the_account_are_not_orphans() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     world.running("i2", "a");
-    world.bought("i3", "a");
+    world.launched("i3", "a");
     world.order("i4", "a");
     list_at_both(
         &world,
@@ -70,7 +71,7 @@ async fn renaming_a_provider_terminates_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn an_orphan_of_an_observed_provider_is_not_terminated_by_another() {
+async fn orphan_of_observe_mode_provider_is_not_terminated_by_another() {
     let mut spec = spec(vec![pool("a", 0, 5)]);
     spec.providers[1].options.insert("mode".to_owned(), "observe".to_owned());
     let world = TestFleet::with_spec(spec);
@@ -80,7 +81,7 @@ async fn an_orphan_of_an_observed_provider_is_not_terminated_by_another() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn an_orphan_is_found_although_another_cloud_uses_its_id() {
+async fn orphan_is_found_even_if_another_cloud_uses_same_machine_id() {
     let mut spec = spec(vec![pool("a", 0, 5)]);
     spec.providers[1].url = "http://other.example".to_owned();
     let world = TestFleet::with_spec(spec);
@@ -96,8 +97,8 @@ async fn an_orphan_is_found_although_another_cloud_uses_its_id() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_with_a_node_is_drained_before_it_is_terminated() {
-    // `i1` has a closed record, and `i9` has none.
+async fn orphan_with_a_node_is_drained_before_termination() {
+    // Instance `i1` has a closed record, and `i9` has no record.
     for instance_id in ["i1", "i9"] {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.raise_level_to(2);
@@ -124,7 +125,11 @@ async fn a_machine_with_a_node_is_drained_before_it_is_terminated() {
         assert_eq!(terminating(&world), ["stray"]);
         let ended = RecordTermination { instance_id: instance_id.to_owned(), ended_ms: 0 };
         world.accept(Kind::RecordTermination(ended));
-        assert_eq!(state(&world, "stray"), "terminated", "the node ends with its machine");
+        assert_eq!(
+            state(&world, "stray"),
+            "terminated",
+            "the node must be terminated with its machine"
+        );
         world.advance(70).await;
         world.reconcile(&mut controller);
         assert_eq!(terminating(&world), [""; 0], "one listing may lag");
@@ -132,7 +137,7 @@ async fn a_machine_with_a_node_is_drained_before_it_is_terminated() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_pause_or_a_cordon_keeps_an_orphan() {
+async fn orphan_is_kept_while_pool_is_paused_or_node_is_cordoned() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     let cordon = CordonNode { node_id: "stray".to_owned(), ..CordonNode::default() };
     for (step, expected) in

@@ -1,15 +1,17 @@
-//! Which provider a listed machine belongs to. Providers that share a cloud account list each other's machines.
+//! Determines which provider a listed machine belongs to. Providers that share a cloud account list
+//! each other's machines.
 
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::ProviderSpec;
 use navarch_provider::{Machine, labels};
 
-/// The value of a machine's label, unless it is missing or empty.
+/// Returns the value of a machine's label, or `None` if the label is missing or empty.
 pub(super) fn label<'a>(machine: &'a Machine, key: &str) -> Option<&'a str> {
     machine.labels.get(key).map(String::as_str).filter(|text| !text.is_empty())
 }
 
-/// The provider that launched a machine which `provider` lists, if that is another one and is still configured.
+/// Returns the provider that launched `machine`, if it differs from `provider` and is still
+/// configured.
 pub(super) fn launched_by_another<'a>(
     fleet: &FleetState,
     provider: &str,
@@ -18,17 +20,20 @@ pub(super) fn launched_by_another<'a>(
     label(machine, labels::PROVIDER).filter(|name| is_another(fleet, provider, name))
 }
 
-/// Whether a record of another configured provider matches a machine that `provider` lists.
+/// Returns whether a machine listed by `provider` matches an instance record of another configured
+/// provider.
 pub(super) fn is_recorded_elsewhere(fleet: &FleetState, provider: &str, machine: &Machine) -> bool {
     let named = label(machine, labels::INSTANCE);
     let record = named.and_then(|id| fleet.instance(id));
     if record.is_some_and(|record| is_another(fleet, provider, record.provider.as_str())) {
         return true;
     }
-    let own = fleet.provider_spec(provider);
-    // Two clouds can use the same machine ids. A machine of another cloud that names another instance is another machine.
+    let listing_spec = fleet.provider_spec(provider);
+    // Different clouds can use the same machine IDs, so a machine with an instance label is matched
+    // by ID only within one cloud.
     let may_list_it = |other: &&ProviderSpec| {
-        named.is_none() || own.is_some_and(|own| own.r#type == other.r#type && own.url == other.url)
+        named.is_none()
+            || listing_spec.is_some_and(|spec| spec.r#type == other.r#type && spec.url == other.url)
     };
     let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();
     let mut others = providers.filter(|other| other.name != provider).filter(may_list_it);

@@ -6,13 +6,14 @@ use navarch_proto::fleet::{DropExpired, ExpireCommands, PausePool, proposal::Kin
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "retention";
-/// Expiry never costs more than one entry of each kind a second.
+/// Minimum interval between passes, which limits expiry to one log entry of each kind per second.
 const SHORTEST_PERIOD: Duration = Duration::from_secs(1);
-/// The longest time without a look.
+/// Maximum interval between passes.
 const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 
-/// Expires commands past their deadline, resumes pools whose pause has run out, and drops records that retention no
-/// longer keeps. Proposes only when something is due: an idle fleet writes nothing.
+/// The controller that expires overdue commands, resumes pools whose pause has expired, and deletes
+/// records past their retention period. It proposes only when something is due, so an idle fleet
+/// writes nothing.
 pub(crate) struct Retention;
 
 #[async_trait]
@@ -29,7 +30,7 @@ impl Controller for Retention {
     }
 
     fn wakes_on(&self) -> &'static [&'static str] {
-        // Their deadline may come before everything known so far.
+        // These events can introduce a deadline that is earlier than all known ones.
         &["command-queued", "pool-paused"]
     }
 
@@ -40,7 +41,7 @@ impl Controller for Retention {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let steps = plan(&leader.view().fleet, LogTime::from_ms(leader.now_ms()));
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }
@@ -56,7 +57,7 @@ fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     let resumed = fleet.pools().filter(|pool| is_due(pool.paused_until)).map(|pool| {
         Kind::PausePool(PausePool {
             pool: pool.name.to_string(),
-            reason: "its pause has run out".to_owned(),
+            reason: "the pause expired".to_owned(),
             pool_revision: pool.revision.0,
             ..PausePool::default()
         })
@@ -64,7 +65,7 @@ fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     expired.into_iter().flatten().chain(resumed).collect()
 }
 
-/// When the first pause of a pool runs out.
+/// Returns the earliest time at which a pool's pause expires.
 fn next_resumption(fleet: &FleetState) -> Option<LogTime> {
     fleet.pools().filter_map(|pool| pool.paused_until).min()
 }

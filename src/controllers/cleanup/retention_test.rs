@@ -10,9 +10,8 @@ fn planned(world: &TestFleet) -> Vec<String> {
     words(&plan(&world.fleet(), LogTime::from_ms(world.now_ms())))
 }
 
-/// Without it records would be dropped early, be kept for ever, or be proposed for again and again.
 #[tokio::test(flavor = "current_thread")]
-async fn a_failed_record_is_kept_for_a_day() {
+async fn failed_instance_record_is_deleted_after_one_day() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.order("i1", "a");
     let (instance_id, kind) = ("i1".to_owned(), FailureKind::LaunchTimeout.into());
@@ -25,9 +24,8 @@ async fn a_failed_record_is_kept_for_a_day() {
     assert_eq!((world.fleet().instance_count(), planned(&world)), (0, vec![]));
 }
 
-/// Without it a command would wait past its deadline, or an idle fleet would write entries for nothing.
 #[tokio::test(flavor = "current_thread")]
-async fn a_command_expires_at_its_deadline() {
+async fn queued_command_expires_at_its_deadline() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.running("i1", "a");
     world.accept(Kind::QueueCommand(QueueCommand {

@@ -5,7 +5,7 @@ use navarch_fleet::{FleetState, Instance, InstanceState, ProviderName};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
 use navarch_provider::{
-    Conclusion, Machine, MachineState, ProviderError, Termination, observes, timestamp::millis,
+    Machine, MachineState, ProviderError, RetryAdvice, Termination, observes, timestamp::millis,
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
@@ -19,108 +19,110 @@ use crate::{
 };
 
 const NAME: &str = "terminator";
-/// Pause before the provider is asked again about a machine that it is still terminating.
-const ASK_AGAIN: Duration = Duration::from_secs(5);
-/// How long a provider must say without a break that it knows no such machine: one such answer may be
-/// spurious, and a machine that is taken for gone too early costs money for ever. Source: the time between
-/// two listings after which the fleet rules take a machine for gone.
+/// Interval between status checks of a machine that is still terminating.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a provider must consistently report a machine as not found before it counts as
+/// terminated. A single such response may be spurious, and a machine wrongly recorded as terminated
+/// is billed forever. The value matches the minimum gap between two listings in the orphan sweep.
 const MISSING_FOR: Duration = Duration::from_secs(60);
-/// How long one pass waits for answers; later ones are taken up by the next pass.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long one pass waits for responses. The next pass handles later ones.
+const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Sees every failed or terminating machine to its end at the provider: asks until the provider says gone.
+/// The controller that terminates the machines of failed and terminating instances, and retries
+/// until the provider confirms that they are gone.
 pub(crate) struct Terminator {
     providers: Arc<Providers>,
-    calls: InFlightCalls<Result<Sight, ProviderError>>,
-    /// What is known of machines that are not gone yet; dies with the session.
-    asked: BTreeMap<String, Asked>,
+    calls: InFlightCalls<Result<TerminationStatus, ProviderError>>,
+    /// The termination progress of each instance in this session.
+    attempts: BTreeMap<String, TerminationAttempt>,
 }
 
 #[derive(Clone, Copy)]
-struct Asked {
+struct TerminationAttempt {
     not_before: Instant,
-    /// Since when every answer was that there is no such machine.
+    /// Since when the provider has consistently reported the machine as not found.
     missing_since: Option<Instant>,
-    /// Whether the provider may have heard that the machine is to end.
-    told: bool,
+    /// Whether the provider may have received the termination request.
+    requested: bool,
 }
 
-/// What a provider shows of a machine that was given back.
+/// The provider's status of a machine that is being terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Sight {
-    /// It says that the machine has ended, and when if it knows; 0: it does not.
+enum TerminationStatus {
+    /// The machine is terminated. The value is the termination time, or 0 if unknown.
     Gone(u64),
-    /// It is still at it.
-    There,
-    /// It knows no such machine.
+    /// The machine still exists.
+    Present,
+    /// The provider has no such machine.
     Missing,
 }
 
 impl Terminator {
     pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        Self { providers, calls: InFlightCalls::new(), asked: BTreeMap::new() }
+        Self { providers, calls: InFlightCalls::new(), attempts: BTreeMap::new() }
     }
 
-    async fn ask(&mut self, leader: &LeaderSession, report: &mut Report) {
+    async fn terminate_due(&mut self, leader: &LeaderSession, report: &mut Report) {
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         let mut due = self.due(&fleet, clock.now());
         loop {
             let providers = Arc::clone(&self.providers);
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
-            let asked = &self.asked;
+            let attempts = &self.attempts;
             self.calls.begin(&mut due, provider_of, |provider, instance| {
-                let told = asked.get(instance.id.as_str()).map(|asked| asked.told);
-                // An earlier leader may have told it.
-                let since = instance.state_since.plus_ms(millis(ASK_AGAIN));
-                let told = told.unwrap_or(since.as_ms() <= leader.now_ms());
-                see_off(leader.clone(), provider, instance, told)
+                let requested = attempts.get(instance.id.as_str()).map(|attempt| attempt.requested);
+                // A previous leader may already have sent the request.
+                let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
+                let requested = requested.unwrap_or(since.as_ms() <= leader.now_ms());
+                terminate_and_check(leader.clone(), provider, instance, requested)
             });
             let Some((instance, answer)) = self.calls.next(&clock, until).await else { break };
             self.conclude(leader, &instance, answer, report).await;
         }
-        self.asked.retain(|id, _| {
+        self.attempts.retain(|id, _| {
             fleet.instance(id).is_some_and(|one| one.state == InstanceState::Terminating)
         });
     }
 
     fn due(&self, fleet: &FleetState, now: Instant) -> Due {
-        let asked = |instance: &Instance| {
-            self.asked.get(instance.id.as_str()).map(|asked| asked.not_before)
+        let next_attempt = |instance: &Instance| {
+            self.attempts.get(instance.id.as_str()).map(|attempt| attempt.not_before)
         };
         let is_time = |instance: &Instance| {
             let provider = fleet.provider_spec(instance.provider.as_str());
-            asked(instance).is_none_or(|at| at <= now) && !provider.is_some_and(observes)
+            next_attempt(instance).is_none_or(|at| at <= now) && !provider.is_some_and(observes)
         };
-        // Those that were never asked about first, then those that wait longest: of many that take long to end, the last by id
-        // would never be told to.
-        self.calls.due(fleet, InstanceState::Terminating, is_time).ordered_by(asked)
+        // Instances with no attempt yet go first, then the longest waiting. In ID order, slow
+        // terminations would starve the last instances.
+        self.calls.due(fleet, InstanceState::Terminating, is_time).ordered_by(next_attempt)
     }
 
     async fn conclude(
         &mut self,
         leader: &LeaderSession,
         instance: &Instance,
-        answer: Result<Sight, ProviderError>,
+        answer: Result<TerminationStatus, ProviderError>,
         report: &mut Report,
     ) {
         let id = instance.id.as_str();
         let now = leader.store().clock().now();
-        let asked = self.asked.get(id);
-        let before = asked.and_then(|asked| asked.missing_since);
-        let unheard = matches!(&answer, Err(error) if error.conclusion() != Conclusion::Ambiguous);
-        let told = !unheard || asked.is_some_and(|asked| asked.told);
+        let previous = self.attempts.get(id);
+        let before = previous.and_then(|attempt| attempt.missing_since);
+        let not_received =
+            matches!(&answer, Err(error) if error.conclusion() != RetryAdvice::Ambiguous);
+        let requested = !not_received || previous.is_some_and(|attempt| attempt.requested);
         let (missing_since, pause) = match &answer {
-            Ok(Sight::Gone(_) | Sight::There) => (None, ASK_AGAIN),
-            Ok(Sight::Missing) => (before.or(Some(now)), ASK_AGAIN),
-            // Silence neither breaks nor proves an absence.
+            Ok(TerminationStatus::Gone(_) | TerminationStatus::Present) => (None, POLL_INTERVAL),
+            Ok(TerminationStatus::Missing) => (before.or(Some(now)), POLL_INTERVAL),
+            // An error neither confirms nor resets a run of "not found" responses.
             Err(error) => (before, pause_after(error)),
         };
         let ended_ms = match answer {
-            Ok(Sight::Gone(ended_ms)) => Some(ended_ms),
-            Ok(Sight::There) => None,
-            Ok(Sight::Missing) => {
+            Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
+            Ok(TerminationStatus::Present) => None,
+            Ok(TerminationStatus::Missing) => {
                 missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
             }
             Err(error) => {
@@ -128,11 +130,14 @@ impl Terminator {
                 None
             }
         };
-        self.asked.insert(id.to_owned(), Asked { not_before: now + pause, missing_since, told });
+        self.attempts.insert(
+            id.to_owned(),
+            TerminationAttempt { not_before: now + pause, missing_since, requested },
+        );
         if let Some(ended_ms) = ended_ms {
             let ended_ms = if leader.view().fleet.level() > 0 { ended_ms } else { 0 };
             let record = RecordTermination { instance_id: id.to_owned(), ended_ms };
-            let _ = leader.carry_out([Kind::RecordTermination(record)], report).await;
+            let _ = leader.apply_steps([Kind::RecordTermination(record)], report).await;
         }
     }
 }
@@ -154,16 +159,17 @@ impl Controller for Terminator {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        let steps = take_up_failed(&leader.view().fleet);
-        if leader.carry_out(steps, &mut report).await.is_continue() {
-            self.ask(leader, &mut report).await;
+        let steps = terminate_failed(&leader.view().fleet);
+        if leader.apply_steps(steps, &mut report).await.is_continue() {
+            self.terminate_due(leader, &mut report).await;
         }
         report
     }
 }
 
-/// A failed instance that still has a machine goes on to terminating.
-fn take_up_failed(fleet: &FleetState) -> Vec<Kind> {
+/// Returns proposals that move failed instances that may still have a machine to the terminating
+/// state.
+fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
     let failed = fleet.instances_in_state(InstanceState::Failed);
     let with_machine = failed.filter(|instance| instance.may_have_machine());
     let terminate = |instance: &Arc<Instance>| {
@@ -178,52 +184,59 @@ fn take_up_failed(fleet: &FleetState) -> Vec<Kind> {
 
 fn pause_after(error: &ProviderError) -> Duration {
     match error.conclusion() {
-        Conclusion::Wait(pause) => pause.max(ASK_AGAIN),
-        Conclusion::Final | Conclusion::Ambiguous => ASK_AGAIN,
+        RetryAdvice::Wait(pause) => pause.max(POLL_INTERVAL),
+        RetryAdvice::Final | RetryAdvice::Ambiguous => POLL_INTERVAL,
     }
 }
 
-/// Asks for the end of a machine, and what the provider shows of it: afterwards, or before it is told again.
-async fn see_off(
+/// Requests termination of a machine and returns its status. If termination was requested before,
+/// the status is checked first.
+async fn terminate_and_check(
     leader: LeaderSession,
     provider: Result<Arc<RateLimitedProvider>, String>,
     instance: Arc<Instance>,
-    told: bool,
-) -> Result<Sight, ProviderError> {
+    requested: bool,
+) -> Result<TerminationStatus, ProviderError> {
     let provider = provider.map_err(ProviderError::Unreachable)?;
-    // Only an answered order can be terminating, and its answer named the machine.
-    let Some(provider_ref) = &instance.provider_ref else { return Ok(Sight::Gone(0)) };
+    // Only a confirmed launch can be terminating, and a confirmed launch always has a provider
+    // reference.
+    let Some(provider_ref) = &instance.provider_ref else { return Ok(TerminationStatus::Gone(0)) };
     let provider_ref = provider_ref.as_str();
-    let look = async || {
-        let machine = provider.heed(provider.acquire().await.get(provider_ref).await)?;
-        Ok(sight(&leader.view().fleet, &instance, machine))
+    let check = async || {
+        let machine =
+            provider.record_retry_after(provider.acquire().await.get(provider_ref).await)?;
+        Ok(termination_status(&leader.view().fleet, &instance, machine))
     };
-    let before = if told { Some(look().await?) } else { None };
-    if let Some(gone @ Sight::Gone(_)) = before {
+    let before = if requested { Some(check().await?) } else { None };
+    if let Some(gone @ TerminationStatus::Gone(_)) = before {
         return Ok(gone);
     }
     let permitted = provider.acquire().await;
-    leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
+    leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
     leader.crash_point("terminate", "before");
     let answer = permitted.terminate(provider_ref, leader.session()).await;
     leader.crash_point("terminate", "after");
-    match provider.heed(answer)? {
-        // It may know since when, which is when its bill ends.
-        Termination::Gone => match look().await {
-            Ok(gone @ Sight::Gone(_)) => Ok(gone),
-            _ => Ok(Sight::Gone(0)),
+    match provider.record_retry_after(answer)? {
+        // The provider may know the termination time, which is when billing stops.
+        Termination::Gone => match check().await {
+            Ok(gone @ TerminationStatus::Gone(_)) => Ok(gone),
+            _ => Ok(TerminationStatus::Gone(0)),
         },
         Termination::Accepted | Termination::NeverExisted => match before {
-            Some(sight) => Ok(sight),
-            None => look().await,
+            Some(termination_status) => Ok(termination_status),
+            None => check().await,
         },
     }
 }
 
-/// What is seen of an instance's machine. A provider may hand out the id of a machine that is gone again, and the one that has it
-/// now must not be ended.
-fn sight(fleet: &FleetState, instance: &Instance, machine: Option<Machine>) -> Sight {
-    let Some(machine) = machine else { return Sight::Missing };
+/// Interprets the provider's response for an instance's machine. A provider may reuse a terminated
+/// machine's ID, and the new machine with that ID must not be terminated.
+fn termination_status(
+    fleet: &FleetState,
+    instance: &Instance,
+    machine: Option<Machine>,
+) -> TerminationStatus {
+    let Some(machine) = machine else { return TerminationStatus::Missing };
     let is_another = machine.idempotency_key != instance.id.as_str();
     let owner = fleet.instance(&machine.idempotency_key).filter(|_| is_another);
     let wanted = |state| {
@@ -235,10 +248,12 @@ fn sight(fleet: &FleetState, instance: &Instance, machine: Option<Machine>) -> S
         )
     };
     match machine.state {
-        MachineState::Terminated => Sight::Gone(machine.terminated_at_ms.unwrap_or_default()),
-        _ if owner.is_some_and(|owner| wanted(owner.state)) => Sight::Gone(0),
+        MachineState::Terminated => {
+            TerminationStatus::Gone(machine.terminated_at_ms.unwrap_or_default())
+        }
+        _ if owner.is_some_and(|owner| wanted(owner.state)) => TerminationStatus::Gone(0),
         MachineState::Provisioning | MachineState::Running | MachineState::Terminating => {
-            Sight::There
+            TerminationStatus::Present
         }
     }
 }

@@ -19,7 +19,8 @@ fn state(world: &TestFleet) -> String {
     world.instance("i1").state.to_string()
 }
 
-/// Seconds until the machine is recorded as gone, with a pass each second; none within the limit.
+/// Runs one pass per second and returns the seconds until the instance is terminated, or `None`
+/// after `limit`.
 async fn gone_after(world: &TestFleet, limit: u64) -> Option<u64> {
     let mut terminator = Terminator::new(Arc::clone(&world.providers));
     for second in 0..=limit {
@@ -32,11 +33,10 @@ async fn gone_after(world: &TestFleet, limit: u64) -> Option<u64> {
     None
 }
 
-/// Without it a failed machine would keep billing, as it did in the original.
 #[tokio::test(flavor = "current_thread")]
-async fn a_failed_machine_is_given_back() {
+async fn machine_of_failed_instance_is_terminated() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    world.bought("i1", "a");
+    world.launched("i1", "a");
     world.order("i2", "a");
     for (id, kind) in [("i1", FailureKind::Stale), ("i2", FailureKind::Capacity)] {
         let (instance_id, kind) = (id.to_owned(), kind.into());
@@ -49,34 +49,36 @@ async fn a_failed_machine_is_given_back() {
     let report = world.reconcile(&mut Terminator::new(Arc::clone(&world.providers)));
     assert_eq!((report.steps, report.failed), (2, 0));
     let states = world.states("a").into_iter().map(|(_, state)| state);
-    assert_eq!(states.collect::<Vec<_>>(), ["terminated", "failed"], "the order had no machine");
-    let (end, look) = (Call::Terminate("m-i1".to_owned()), Call::Get("m-i1".to_owned()));
-    assert_eq!(world.cloud().take_calls(), [end, look]);
+    assert_eq!(
+        states.collect::<Vec<_>>(),
+        ["terminated", "failed"],
+        "the unconfirmed launch had no machine"
+    );
+    let (end, check) = (Call::Terminate("m-i1".to_owned()), Call::Get("m-i1".to_owned()));
+    assert_eq!(world.cloud().take_calls(), [end, check]);
 }
 
-/// Without it an end that the provider forgot, or answered with an error, would never come.
 #[tokio::test(flavor = "current_thread")]
-async fn the_end_is_asked_for_until_it_has_come() {
+async fn termination_is_retried_until_provider_confirms_it() {
     let there = Some(MachineState::Terminating);
     let error = |error: fn(String) -> ProviderError| Err(error("no".to_owned()));
     let table = [
         ("gone", vec![Ok(Termination::Gone)], vec![], 0),
-        ("gone when looked at", vec![Ok(Termination::Accepted)], vec![], 0),
-        ("there for two looks", vec![], vec![there, there], 10),
+        ("gone at the first check", vec![Ok(Termination::Accepted)], vec![], 0),
+        ("present for two checks", vec![], vec![there, there], 10),
         ("an error first", vec![error(ProviderError::Ambiguous)], vec![], 5),
         ("not reached twice", vec![error(ProviderError::Unreachable); 2], vec![], 10),
     ];
-    for (what, ends, sights, seconds) in table {
+    for (what, ends, lookups, seconds) in table {
         let world = terminating();
-        world.cloud().answer_ends(ends);
-        world.cloud().answer_sights(sights);
+        world.cloud().script_terminations(ends);
+        world.cloud().script_lookups(lookups);
         assert_eq!(gone_after(&world, 60).await, Some(seconds), "{what}");
     }
 }
 
-/// Without it one spurious 404 would leave a machine that costs money to nobody.
 #[tokio::test(flavor = "current_thread")]
-async fn a_404_is_believed_after_a_minute_of_nothing_else() {
+async fn not_found_counts_as_terminated_only_after_a_full_minute() {
     let never = || Ok(Termination::NeverExisted);
     let there = Some(MachineState::Running);
     let table = [
@@ -88,19 +90,23 @@ async fn a_404_is_believed_after_a_minute_of_nothing_else() {
             [vec![None; 6], vec![there], vec![None; 13]].concat(),
             Some(95),
         ),
-        ("the look alone is spurious", vec![never(); 20], vec![there; 20], None),
+        (
+            "terminate reports not found, but the lookup finds it",
+            vec![never(); 20],
+            vec![there; 20],
+            None,
+        ),
     ];
-    for (what, ends, sights, seconds) in table {
+    for (what, ends, lookups, seconds) in table {
         let world = terminating();
-        world.cloud().answer_ends(ends);
-        world.cloud().answer_sights(sights);
+        world.cloud().script_terminations(ends);
+        world.cloud().script_lookups(lookups);
         assert_eq!(gone_after(&world, 95).await, seconds, "{what}");
     }
 }
 
-/// Without it a leader that was cut off would give machines back that another leader needs.
 #[tokio::test(flavor = "current_thread")]
-async fn nothing_is_given_back_in_doubt_of_leading() {
+async fn leader_without_confirmed_lease_terminates_nothing() {
     let world = terminating();
     let mut terminator = Terminator::new(Arc::clone(&world.providers));
     world.group.group.cut_off(ReplicaId(1));
@@ -108,9 +114,8 @@ async fn nothing_is_given_back_in_doubt_of_leading() {
     assert_eq!((report.failed, world.cloud().take_calls()), (1, vec![]));
 }
 
-/// Without it the last ones by id of many machines that take long to end would never be told to.
 #[tokio::test(flavor = "current_thread")]
-async fn those_that_were_never_asked_about_come_first() {
+async fn instances_without_a_termination_attempt_go_first() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     for id in ["i1", "i2", "i3"] {
         world.running(id, "a");
@@ -124,41 +129,45 @@ async fn those_that_were_never_asked_about_come_first() {
     let now = leader.store().clock().now() + Duration::from_secs(10);
     for (id, before) in [("i1", 1), ("i2", 2)] {
         let not_before = now - Duration::from_secs(before);
-        terminator
-            .asked
-            .insert(id.to_owned(), Asked { not_before, missing_since: None, told: true });
+        terminator.attempts.insert(
+            id.to_owned(),
+            TerminationAttempt { not_before, missing_since: None, requested: true },
+        );
     }
     let due = terminator.due(&world.fleet(), now);
     let order: Vec<_> = due.ids().collect();
     assert_eq!(order, ["i3", "i2", "i1"]);
 }
 
-/// Without it the machine that a rack put in the place of one that was given back would be ended in its stead.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_was_sold_under_the_same_id_is_kept() {
+async fn new_machine_that_reuses_the_id_is_not_terminated() {
     let world = terminating();
     world.order("i2", "a");
-    let sold = |key: &str, state| {
+    let launched = |key: &str, state| {
         let mut machine = machine("m-i1", state);
         machine.idempotency_key = key.to_owned();
         Some(machine)
     };
     let table = [
-        (sold("i1", MachineState::Running), Sight::There),
-        (sold("i2", MachineState::Running), Sight::Gone(0)),
-        // Of an order that nobody knows, as with a machine that was taken over.
-        (sold("o-1", MachineState::Running), Sight::There),
-        (sold("i1", MachineState::Terminated), Sight::Gone(0)),
-        (None, Sight::Missing),
+        (launched("i1", MachineState::Running), TerminationStatus::Present),
+        (launched("i2", MachineState::Running), TerminationStatus::Gone(0)),
+        // An unknown idempotency key, as on an adopted machine, does not indicate a reused ID.
+        (launched("o-1", MachineState::Running), TerminationStatus::Present),
+        (launched("i1", MachineState::Terminated), TerminationStatus::Gone(0)),
+        (None, TerminationStatus::Missing),
     ];
     for (machine, expected) in table {
-        let said = format!("{machine:?}");
-        assert_eq!(sight(&world.fleet(), &world.instance("i1"), machine), expected, "{said}");
+        let case = format!("{machine:?}");
+        assert_eq!(
+            termination_status(&world.fleet(), &world.instance("i1"), machine),
+            expected,
+            "{case}"
+        );
     }
-    // It is looked at before it is told again.
-    world.cloud().answer_sights(vec![Some(MachineState::Terminating); 2]);
+    // The machine's status is checked before each repeated termination request.
+    world.cloud().script_lookups(vec![Some(MachineState::Terminating); 2]);
     assert_eq!(gone_after(&world, 60).await, Some(10));
     let ends = world.cloud().take_calls();
     let ends = ends.iter().filter(|call| matches!(call, Call::Terminate(_))).count();
-    assert_eq!(ends, 2, "not once it is gone");
+    assert_eq!(ends, 2, "no request may be sent once the machine is gone");
 }

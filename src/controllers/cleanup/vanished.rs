@@ -1,4 +1,4 @@
-//! The part of the orphan sweep that fails records whose machine is gone.
+//! The part of the orphan sweep that fails instances whose machine is gone.
 
 use futures::future::join_all;
 use navarch_fleet::{FleetState, Instance};
@@ -11,16 +11,17 @@ use navarch_store::{
 
 use super::{
     listing_history::Absence,
-    orphans::{Orphans, PATIENCE},
+    orphans::{Orphans, PASS_TIMEOUT},
 };
 use crate::breaker::breaker_check::BreakerCheck;
 
-/// Machines that the provider is asked about by name after one listing; the rest is asked about after the next.
-const LOOKS_AT_ONCE: usize = 32;
+/// Maximum number of missing machines looked up by ID after one listing. The rest wait for the next
+/// listing.
+const MAX_LOOKUPS: usize = 32;
 
 impl Orphans {
-    /// A machine that two listings do not show is gone once the provider says so of it by name, and its agent is
-    /// silent. Breakers stop this as long as it is in doubt.
+    /// Fails each instance in `absent` whose agent is silent and whose machine a lookup by ID
+    /// confirms as gone. Breakers block this unless the loss is certain.
     pub(super) async fn fail_vanished(
         &mut self,
         leader: &LeaderSession,
@@ -30,25 +31,26 @@ impl Orphans {
     ) {
         let fleet = leader.view().fleet;
         let Ok(provider) = self.providers.get(&fleet, name) else { return };
-        let absent = &absent[..absent.len().min(LOOKS_AT_ONCE)];
-        let sights = absent.iter().map(async |Absence { instance, .. }| {
+        let absent = &absent[..absent.len().min(MAX_LOOKUPS)];
+        let lookups = absent.iter().map(async |Absence { instance, .. }| {
             let reference = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
-            provider.heed(provider.acquire().await.get(reference).await)
+            provider.record_retry_after(provider.acquire().await.get(reference).await)
         });
         let clock = leader.store().clock();
-        let Ok(sights) = clock.timeout(PATIENCE, join_all(sights)).await else {
-            return report.fail(format!("{name} does not say whether machines are gone"));
+        let Ok(lookups) = clock.timeout(PASS_TIMEOUT, join_all(lookups)).await else {
+            return report
+                .fail(format!("timed out checking with {name} whether missing machines are gone"));
         };
         let (mut steps, mut stopped) = (Vec::new(), 0);
         let fleet = leader.view().fleet;
         let breaker_check =
             BreakerCheck::new(&fleet, (&self.liveness, &self.missing_instances), leader.now_ms());
-        for (Absence { instance, lasting }, sight) in absent.iter().zip(sights) {
-            let ended = match sight {
+        for (Absence { instance, lasting }, lookup) in absent.iter().zip(lookups) {
+            let ended = match lookup {
                 Ok(Some(machine)) if machine.state != MachineState::Terminated => continue,
                 Ok(machine) => machine,
                 Err(error) => {
-                    report.fail(format!("looking for {}: {error}", instance.id));
+                    report.fail(format!("cannot look up the machine of {}: {error}", instance.id));
                     continue;
                 }
             };
@@ -67,19 +69,19 @@ impl Orphans {
                 "{stopped} machines of {name} are gone, and breakers stop their replacement"
             );
         }
-        let _ = leader.carry_out(steps, report).await;
+        let _ = leader.apply_steps(steps, report).await;
     }
 
     fn sends_heartbeats(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
         let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return false };
-        let told_ms = self.liveness.of(node.number).told_interval_ms;
-        let timeout_ms = liveness::timeout_ms(fleet.settings(), told_ms);
-        let heard_ms = self
+        let assigned_ms = self.liveness.of(node.number).told_interval_ms;
+        let timeout_ms = liveness::timeout_ms(fleet.settings(), assigned_ms);
+        let seen_ms = self
             .liveness
             .last_seen_ms(fleet, node.number)
             .max(node.registered_at.as_ms())
             .max(self.liveness.session_opened_ms());
-        heard_ms.saturating_add(timeout_ms) > now_ms
+        seen_ms.saturating_add(timeout_ms) > now_ms
     }
 }
 
@@ -87,7 +89,7 @@ fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind 
     let provider = &instance.provider;
     let machine = instance.provider_ref.as_ref().map_or("", |one| one.as_str());
     let reason = if ended.is_some() {
-        format!("provider {provider} says that its machine {machine} has ended")
+        format!("provider {provider} reports that machine {machine} was terminated")
     } else {
         format!(
             "provider {provider} no longer has its machine {machine}: two listings lack it, and it is not found by its id"

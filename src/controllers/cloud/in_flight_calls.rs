@@ -13,15 +13,16 @@ use navarch_host::{Clock, Instant};
 
 use crate::cloud::rate_limited_provider::RateLimitedProvider;
 
-/// Provider calls under way, one an instance. They outlive the pass that began them, and each provider has
-/// its own share, so that one which hangs holds up nobody else; they die with their controller's session.
+/// In-flight provider calls, at most one per instance. Calls outlive the pass that started them and
+/// are cancelled when the session closes. Each provider has a separate concurrency limit, so a hung
+/// provider does not block the others.
 pub(crate) struct InFlightCalls<T> {
     under_way: FuturesUnordered<BoxFuture<'static, (Arc<Instance>, T)>>,
     instances: BTreeSet<InstanceId>,
     per_provider: BTreeMap<ProviderName, usize>,
 }
 
-/// Instances that a provider should be asked about, by provider, the first first.
+/// The instances that are due for a provider call, as one queue per provider.
 #[derive(Default)]
 pub(crate) struct Due(BTreeMap<ProviderName, VecDeque<Arc<Instance>>>);
 
@@ -34,12 +35,12 @@ impl<T: Send + 'static> InFlightCalls<T> {
         }
     }
 
-    /// Whether a call about the instance is under way.
+    /// Returns whether a call for the instance is in flight.
     fn has(&self, instance: &Instance) -> bool {
         self.instances.contains(&instance.id)
     }
 
-    /// The instances in `state` that `is_time` names and about which no call is under way.
+    /// Returns the instances in `state` that satisfy `is_time` and have no call in flight.
     pub(crate) fn due(
         &self,
         fleet: &FleetState,
@@ -55,7 +56,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
         due
     }
 
-    /// Begins what is due, as far as each provider's share allows.
+    /// Starts calls for the due instances, up to each provider's concurrency limit.
     pub(crate) fn begin<F>(
         &mut self,
         due: &mut Due,
@@ -80,7 +81,8 @@ impl<T: Send + 'static> InFlightCalls<T> {
         }
     }
 
-    /// The next answer; none if nothing is under way, or nothing was answered by `until`.
+    /// Waits for the next call to finish. Returns `None` if no call is in flight or none finishes
+    /// by `until`.
     pub(crate) async fn next(
         &mut self,
         clock: &Clock,
@@ -97,7 +99,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
 }
 
 impl Due {
-    /// The same, of each provider the least by `key` first.
+    /// Sorts each provider's queue by ascending `key`.
     pub(crate) fn ordered_by<K: Ord>(mut self, key: impl Fn(&Instance) -> K) -> Self {
         for instances in self.0.values_mut() {
             instances.make_contiguous().sort_by_key(|instance| key(instance));

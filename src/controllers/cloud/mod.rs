@@ -1,11 +1,11 @@
-//! Calls to the clouds.
+//! Calls to cloud providers.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `offerings` | `Offerings`: what each provider rents out |
-//! | `rate_limited_provider` | `RateLimitedProvider`: keeps a provider to the rate that it allows |
-//! | `providers` | `Providers`: the configured clouds |
-//! | `in_flight_calls` | `InFlightCalls`: calls to clouds that are under way |
+//! | `offerings` | `Offerings`: each provider's instance types and prices |
+//! | `rate_limited_provider` | `RateLimitedProvider`: enforces a provider's rate limits |
+//! | `providers` | `Providers`: the configured providers |
+//! | `in_flight_calls` | `InFlightCalls`: provider calls that are in progress |
 
 pub(super) mod in_flight_calls;
 pub(super) mod offerings;

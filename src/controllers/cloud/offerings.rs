@@ -6,73 +6,75 @@ use std::{
 use navarch_host::{Clock, Instant};
 use navarch_provider::{InstanceType, ProviderError};
 
-/// What a provider offers is asked again after this long, whether it answered or not.
-const ASK_AGAIN: Duration = Duration::from_secs(60);
-/// An answer that is older says nothing any more.
+/// Minimum interval between queries for a provider's instance types, whether or not the last query
+/// succeeded.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+/// Age after which cached instance types are ignored.
 const STALE: Duration = Duration::from_secs(600);
-/// How long orders wait for the answer.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// Timeout for the instance type query, during which launches wait.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a provider said last that it rents out, with prices.
+/// A cache of one provider's instance types and prices.
 #[derive(Default)]
 pub(crate) struct Offerings {
-    known: Mutex<Known>,
+    cache: Mutex<Cache>,
 }
 
 #[derive(Default)]
-struct Known {
-    asked: Option<Instant>,
+struct Cache {
+    queried_at: Option<Instant>,
     answer: Option<(Instant, Arc<Vec<InstanceType>>)>,
 }
 
-/// What is known of one instance type.
+/// The known price and availability of one instance type.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Offering {
-    /// US dollars an hour, if told.
+    /// The price in US dollars per hour, if known.
     pub(crate) price_per_hour: Option<f64>,
-    /// Whether it is to be had, if told.
+    /// Whether the provider has capacity, if known.
     pub(crate) available: Option<bool>,
 }
 
 impl Offerings {
-    /// Asks again by `ask`, unless that was done lately. A provider that does not answer is one whose offers are not
-    /// known: nobody waits for it again before its time.
+    /// Refreshes the cache by awaiting `query`, unless it was refreshed recently. A failed query
+    /// also counts as a refresh, so that an unresponsive provider does not delay every pass.
     pub(crate) async fn refresh(
         &self,
         clock: &Clock,
-        ask: impl Future<Output = Result<Vec<InstanceType>, ProviderError>>,
+        query: impl Future<Output = Result<Vec<InstanceType>, ProviderError>>,
     ) {
         let now = clock.now();
         {
-            let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-            if known.asked.is_some_and(|at| now.since(at) < ASK_AGAIN) {
+            let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+            if cache.queried_at.is_some_and(|at| now.since(at) < REFRESH_INTERVAL) {
                 return;
             }
-            known.asked = Some(now);
+            cache.queried_at = Some(now);
         }
-        match clock.timeout(PATIENCE, ask).await {
+        match clock.timeout(QUERY_TIMEOUT, query).await {
             Ok(Ok(types)) => {
-                let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-                known.answer = Some((clock.now(), Arc::new(types)));
+                let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+                cache.answer = Some((clock.now(), Arc::new(types)));
             }
-            Ok(Err(error)) => tracing::warn!(%error, "a provider does not say what it offers"),
-            Err(_) => tracing::warn!("a provider does not say in time what it offers"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot list the provider's instance types"),
+            Err(_) => tracing::warn!("timed out listing the provider's instance types"),
         }
     }
 
-    /// What is known of `instance_type` in any of `regions`; an empty region is wherever the provider likes.
+    /// Returns the price of `instance_type` and its availability in any of `regions`. An empty
+    /// region matches every region.
     pub(crate) fn of(&self, instance_type: &str, regions: &[String], now: Instant) -> Offering {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let answer = known.answer.as_ref().filter(|(at, _)| now.since(*at) <= STALE);
+        let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let answer = cache.answer.as_ref().filter(|(at, _)| now.since(*at) <= STALE);
         let Some((_, types)) = answer else { return Offering::default() };
         let Some(found) = types.iter().find(|one| one.name == instance_type) else {
             return Offering { price_per_hour: None, available: Some(false) };
         };
-        let sold_there = |region: &String| {
+        let is_offered_in = |region: &String| {
             region.is_empty() || found.regions.is_empty() || found.regions.contains(region)
         };
         let price = Some(found.price_per_hour).filter(|price| price.is_finite() && *price > 0.0);
-        let available = found.available && regions.iter().any(sold_there);
+        let available = found.available && regions.iter().any(is_offered_in);
         Offering { price_per_hour: price, available: Some(available) }
     }
 }
@@ -91,9 +93,8 @@ mod tests {
         serde_json::from_value(json).unwrap()
     }
 
-    /// Without it a price of nothing would be the cheapest, and a type that is sold elsewhere would be waited for.
     #[tokio::test]
-    async fn offers_are_read_with_care() {
+    async fn zero_price_is_unknown_and_other_regions_are_unavailable() {
         let clock = Clock::fake(FakeClock::new(0));
         let table = [
             (h100(2.5, &[], true), Some(2.5), true),
@@ -110,9 +111,8 @@ mod tests {
         }
     }
 
-    /// Without it every pass would wait for a provider that does not answer, or go by prices of yesterday.
     #[tokio::test]
-    async fn a_provider_is_asked_once_a_minute() {
+    async fn offerings_are_refreshed_once_a_minute_and_expire() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let offerings = Offerings::default();
@@ -121,7 +121,7 @@ mod tests {
         assert_eq!(offerings.of("h100", &[], clock.now()), Offering::default());
         offerings.refresh(&clock, async { Ok(vec![h100(1.0, &[], true)]) }).await;
         assert_eq!(offerings.of("h100", &[], clock.now()), Offering::default(), "too soon");
-        fake.advance(ASK_AGAIN).await;
+        fake.advance(REFRESH_INTERVAL).await;
         offerings.refresh(&clock, async { Ok(vec![h100(1.0, &[], true)]) }).await;
         assert_eq!(offerings.of("h100", &[String::new()], clock.now()).available, Some(true));
         fake.advance(STALE + Duration::from_secs(1)).await;

@@ -17,56 +17,58 @@ use navarch_provider::{
 
 use crate::{bootstrap::access::SshAccess, cloud::rate_limited_provider::RateLimitedProvider};
 
-/// Makes the cloud that a configured provider names, or says why it cannot be called.
-pub type Build = Box<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
+/// Builds the client for a configured provider, or returns why it cannot be used.
+pub type ProviderFactory =
+    Box<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
 
-/// The clouds that the fleet's configuration names, built once each and again when their part of the
+/// The clients of the configured providers. Each is built on first use and rebuilt when its
 /// configuration changes.
 pub struct Providers {
-    build: Build,
+    build: ProviderFactory,
     clock: Clock,
     chance: SharedRng,
-    /// The cluster id, with which every machine is labelled.
+    /// The cluster ID that every machine is labeled with.
     cluster_id: String,
     delivery: AgentDelivery,
     built: Mutex<BTreeMap<String, Built>>,
-    /// How new machines are set up; none: they need it not, since they are simulated.
+    /// SSH access for setting up new machines. `None` if machines are simulated and need no setup.
     ssh: Option<Arc<SshAccess>>,
     counts: Arc<CallCounts>,
 }
 
-/// How the agents of new machines find this group, and are let in.
+/// The group address and credentials that are passed to the agents of new machines.
 #[derive(Clone, Default)]
 pub struct AgentDelivery {
     pub group: Option<GroupAddress>,
     pub join_key: Option<JoinKey>,
-    /// This replica made that key itself, so no other replica has it.
+    /// Whether this replica generated the join key itself, so that no other replica has it.
     pub key_is_local: bool,
 }
 
 impl AgentDelivery {
-    /// Whether every replica would admit a machine that this one buys.
+    /// Returns whether every replica would accept the agent of a machine that this replica
+    /// launches.
     fn has_shared_key(&self) -> bool {
         let has_peers = || self.group.as_ref().is_some_and(|group| (group.servers)().len() > 1);
         self.join_key.is_some() && !(self.key_is_local && has_peers())
     }
 }
 
-/// A cloud, and the part of the configuration that it was built from.
+/// A provider client and the configuration it was built from.
 type Built = (ProviderSpec, Arc<RateLimitedProvider>);
 
 impl Providers {
-    /// No clouds yet; the registry builds them as they are asked for.
+    /// Creates an empty set whose providers are built on demand from the built-in registry.
     pub fn new(context: BuildContext, cluster_id: String) -> Self {
         let clock = context.clock.clone();
-        let build: Build = Box::new(move |spec| {
+        let build: ProviderFactory = Box::new(move |spec| {
             registry::build(spec, &context).map_err(|error| error.to_string())
         });
         Self::built_by(build, cluster_id, clock)
     }
 
-    /// No clouds yet; `build` makes them as they are asked for.
-    pub fn built_by(build: Build, cluster_id: String, clock: Clock) -> Self {
+    /// Creates an empty set whose providers are built on demand by `build`.
+    pub fn built_by(build: ProviderFactory, cluster_id: String, clock: Clock) -> Self {
         Self {
             build,
             clock,
@@ -79,38 +81,39 @@ impl Providers {
         }
     }
 
-    /// The same, with what controllers draw at random drawn from `chance`.
+    /// Sets the random number generator that controllers use.
     #[must_use]
     pub fn with_chance(mut self, chance: SharedRng) -> Self {
         self.chance = chance;
         self
     }
 
-    /// The same, which counts its calls in `counts`.
+    /// Records provider call counts in `counts`.
     #[must_use]
     #[doc(hidden)]
     pub fn counting(self, counts: Arc<CallCounts>) -> Self {
         Self { counts, ..self }
     }
 
-    /// The same, which gives new machines an agent as `delivery` says.
+    /// Sets the group address and credentials for the agents of new machines.
     #[must_use]
     #[doc(hidden)]
     pub fn delivering(self, delivery: AgentDelivery) -> Self {
         Self { delivery, ..self }
     }
 
-    /// What the machine of the order `instance_id` runs at its first boot.
+    /// Returns the user data that the machine of `instance_id` runs at first boot.
     ///
     /// # Errors
     ///
-    /// Its agent would not be let in.
+    /// Fails if the agent needs a join credential and this replica has no shared join key.
     pub(crate) fn user_data(
         &self,
         (pool, provider): (&PoolSpec, &ProviderSpec),
         instance_id: &str,
     ) -> Result<String, String> {
-        if Delivery::of(pool, provider).proves(pool) && !self.delivery.has_shared_key() {
+        if Delivery::of(pool, provider).has_join_credential(pool) && !self.delivery.has_shared_key()
+        {
             return Err(
                 "its machines prove that they were bought, for which the leading replica has no cluster.join_key; `navarch tls init` \
                  makes the file, which has to be the same on all replicas (or set user_data: none, and let the image start the agent)"
@@ -121,19 +124,21 @@ impl Providers {
         Ok(group.map(|group| compose(pool, provider, instance_id, group)).unwrap_or_default())
     }
 
-    /// An order's body as the provider gets it: with what must not be in the log.
+    /// Returns a launch request's body as it is sent to the provider, with the join credential
+    /// filled in. The credential is never stored in the log.
     pub(crate) fn complete(&self, instance_id: &str, body: &Bytes) -> Result<Bytes, String> {
         match &self.delivery.join_key {
             Some(key) => Ok(key.fill(instance_id, body)),
             None if wants_proof(body) => Err(
-                "the order was made by a replica with a cluster.join_key, and this one has none"
+                "the launch request was created by a replica with a cluster.join_key, but this \
+                 replica has none"
                     .to_owned(),
             ),
             None => Ok(body.clone()),
         }
     }
 
-    /// The same, with machines that are set up by `ssh`.
+    /// Enables setting up new machines over SSH.
     #[must_use]
     #[doc(hidden)]
     pub fn with_ssh(mut self, ssh: SshAccess) -> Self {
@@ -141,22 +146,22 @@ impl Providers {
         self
     }
 
-    /// How new machines are set up, where they have to be.
+    /// Returns the SSH access for setting up new machines, if it is enabled.
     pub(crate) fn ssh(&self) -> Option<&Arc<SshAccess>> {
         self.ssh.as_ref()
     }
 
-    /// What ids of orders and pauses are drawn from.
+    /// Returns the random number generator for instance IDs and retry jitter.
     pub(crate) fn chance(&self) -> &SharedRng {
         &self.chance
     }
 
-    /// The cluster id, with which every machine is labelled.
+    /// Returns the cluster ID that every machine is labeled with.
     pub(crate) fn cluster_id(&self) -> &str {
         &self.cluster_id
     }
 
-    /// The cloud `name`, or why it cannot be called.
+    /// Returns the client for provider `name`, or why it cannot be used.
     pub(crate) fn get(
         &self,
         fleet: &FleetState,
@@ -177,8 +182,8 @@ impl Providers {
         Ok(provider)
     }
 
-    /// A listing of the machines that bear our label, when the cloud may be asked for it. A cloud that ignores the
-    /// filter must not have other people's machines taken for ours.
+    /// Returns a rate-limited future that lists the provider's machines with this cluster's label.
+    /// The result is filtered again, because a provider may ignore the label filter.
     pub(crate) fn list(
         &self,
         fleet: &FleetState,
@@ -188,15 +193,15 @@ impl Providers {
         let (provider, cluster_id) = (self.get(fleet, name)?, self.cluster_id.clone());
         Ok(async move {
             let listed = provider.acquire().await.list((labels::CLUSTER, &cluster_id)).await;
-            let mut machines = provider.heed(listed)?;
+            let mut machines = provider.record_retry_after(listed)?;
             machines.retain(|one| one.labels.get(labels::CLUSTER) == Some(&cluster_id));
             Ok(machines)
         })
     }
 }
 
-/// Whether a provider is called as it was: one that is being removed is the same cloud, and must give its machines
-/// back.
+/// Returns whether two provider configurations are equal apart from `retiring`. A retiring provider
+/// keeps its client, which must still terminate its machines.
 fn is_same_cloud(known: &ProviderSpec, spec: &ProviderSpec) -> bool {
     let retiring = known.retiring;
     known == spec
@@ -207,9 +212,8 @@ fn is_same_cloud(known: &ProviderSpec, spec: &ProviderSpec) -> bool {
 mod tests {
     use super::*;
 
-    /// Without it a group that grew from one replica would buy machines that its other replicas refuse.
     #[test]
-    fn a_key_that_a_replica_made_serves_a_group_of_one() {
+    fn locally_generated_join_key_is_valid_only_for_single_replica() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("key");
         JoinKey::make(&path).unwrap();

@@ -13,44 +13,46 @@ use navarch_provider::{CallCounts, CallRate, Provider, ProviderError};
 
 use crate::cloud::offerings::{Offering, Offerings};
 
-/// Calls a second where the configuration says nothing: what large clouds allow for reads and small ones for all.
+/// Default rate limit, in calls per second. Large clouds allow this rate for reads, and small
+/// clouds for all calls.
 const CALLS_PER_SECOND: u32 = 50;
-/// Calls at once, of each controller, where the configuration says nothing.
-const CALLS_AT_ONCE: u32 = 32;
-/// A pause that a provider asks for is kept, but not for longer than this.
+/// Default maximum number of concurrent calls per controller.
+const MAX_CONCURRENT_CALLS: u32 = 32;
+/// Upper bound on a retry delay requested by a provider.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// A cloud, and how fast it may be called. All controllers share it, since a cloud limits an account, not a caller.
+/// A provider client with rate limits. All controllers share it, because clouds limit requests per
+/// account.
 pub(crate) struct RateLimitedProvider {
     provider: Arc<dyn Provider>,
     clock: Clock,
-    /// Calls at once, of each controller.
+    /// Maximum number of concurrent calls per controller.
     pub(crate) at_once: usize,
     bucket: Mutex<Bucket>,
-    /// For orders, where the provider takes fewer of them.
+    /// A separate limit for launch requests, if the provider has one.
     orders: Option<Mutex<Bucket>>,
     offerings: Offerings,
-    /// It said that it restarts no machines.
+    /// Set once the provider has reported that it does not support restarts.
     restarts_none: AtomicBool,
-    /// Where its calls are counted, and under which name.
+    /// The call counters, and the provider name to record calls under.
     counts: Option<(Arc<CallCounts>, String)>,
 }
 
-/// A token bucket, told by time (the "generic cell rate algorithm"): a second's worth of calls may be made at once
-/// after a rest.
+/// A token bucket implemented as the generic cell rate algorithm (GCRA). It allows a burst of calls
+/// after an idle period.
 struct Bucket {
-    /// From one call to the next.
+    /// The interval between calls at the steady rate.
     step: Duration,
-    /// How much of that may be taken at once.
+    /// The burst size, expressed as time at the steady rate.
     burst: Duration,
-    /// When all calls so far would be over, had they come evenly.
+    /// The time at which all reserved calls would have been made at the steady rate.
     paid_until: Instant,
-    /// The provider asked not to be called before.
+    /// The end of the pause that the provider requested.
     closed_until: Instant,
 }
 
 impl RateLimitedProvider {
-    /// The same, which counts its calls.
+    /// Records this provider's calls in `counts` under `name`.
     pub(crate) fn counted(self, counts: Arc<CallCounts>, name: &str) -> Self {
         Self { counts: Some((counts, name.to_owned())), ..self }
     }
@@ -70,17 +72,21 @@ impl RateLimitedProvider {
             0 => provider.call_rate().unwrap_or_else(|| even(CALLS_PER_SECOND)),
             configured => even(configured),
         };
-        // Accounts may have other limits than the documents say.
-        let told = spec.options.get("launches_per_minute").and_then(|told| told.parse().ok());
-        let told = told.map(|told: u32| CallRate {
-            at_once: told.div_ceil(60),
-            interval: Duration::from_secs(60) / told.max(1),
+        // The launch rate is configurable because an account's limit can differ from the documented
+        // one.
+        let launch_rate = spec
+            .options
+            .get("launches_per_minute")
+            .and_then(|launch_rate| launch_rate.parse().ok());
+        let launch_rate = launch_rate.map(|launch_rate: u32| CallRate {
+            at_once: launch_rate.div_ceil(60),
+            interval: Duration::from_secs(60) / launch_rate.max(1),
         });
         Self {
-            at_once: or(spec.max_concurrent_calls, CALLS_AT_ONCE) as usize,
+            at_once: or(spec.max_concurrent_calls, MAX_CONCURRENT_CALLS) as usize,
             clock,
             bucket: bucket(rate),
-            orders: told.or_else(|| provider.order_rate()).map(bucket),
+            orders: launch_rate.or_else(|| provider.order_rate()).map(bucket),
             provider,
             offerings: Offerings::default(),
             restarts_none: AtomicBool::new(false),
@@ -88,37 +94,38 @@ impl RateLimitedProvider {
         }
     }
 
-    /// Notes that it restarts no machines, so that nobody waits for that again.
+    /// Records that the provider does not support restarts, so that none is attempted again.
     pub(crate) fn restarts_none(&self) {
         self.restarts_none.store(true, Ordering::Relaxed);
     }
 
-    /// Whether it may restart a machine, as far as is known.
+    /// Returns whether the provider supports restarting machines, as far as is known.
     pub(crate) fn may_restart(&self) -> bool {
         self.provider.may_restart() && !self.restarts_none.load(Ordering::Relaxed)
     }
 
-    /// Whether an order may be asked again without a second machine being bought.
+    /// Returns whether a launch request can be repeated without launching a second machine.
     pub(crate) fn remembers_orders(&self) -> bool {
         self.provider.remembers_orders()
     }
 
-    /// The cloud, when it may be called once. Callers are served in the order in which they came.
+    /// Waits until the rate limit allows one call, and returns the client. Callers are served in
+    /// arrival order.
     pub(crate) async fn acquire(&self) -> &dyn Provider {
         self.wait(&self.bucket).await;
         &*self.provider
     }
 
-    /// The same for an order.
-    pub(crate) async fn acquire_for_order(&self) -> &dyn Provider {
+    /// Like `acquire`, but also applies the rate limit for launch requests.
+    pub(crate) async fn acquire_for_launch(&self) -> &dyn Provider {
         if let Some(orders) = &self.orders {
             self.wait(orders).await;
         }
         self.acquire().await
     }
 
-    /// Waits for a turn. Whoever's turn comes while the provider is closed takes another, or all of them would call together once it
-    /// opens, and be refused again.
+    /// Waits for a slot in `bucket`. A caller whose slot falls into a provider-requested pause
+    /// reserves a new one, so that waiting callers do not all call together when the pause ends.
     async fn wait(&self, bucket: &Mutex<Bucket>) {
         loop {
             let at = reserve(bucket, self.clock.now());
@@ -130,9 +137,9 @@ impl RateLimitedProvider {
         }
     }
 
-    /// Asks what the cloud rents out, unless that is known.
+    /// Refreshes the provider's instance types and prices, unless that was done recently.
     pub(crate) async fn refresh_offers(&self) {
-        let ask = async { self.heed(self.acquire().await.instance_types().await) };
+        let ask = async { self.record_retry_after(self.acquire().await.instance_types().await) };
         self.offerings.refresh(&self.clock, ask).await;
     }
 
@@ -141,13 +148,17 @@ impl RateLimitedProvider {
         self.provider.zones(instance_type, region)
     }
 
-    /// What the cloud said last of `instance_type` in any of `regions`.
+    /// Returns the cached price of `instance_type` and its availability in any of `regions`.
     pub(crate) fn offering(&self, instance_type: &str, regions: &[String]) -> Offering {
         self.offerings.of(instance_type, regions, self.clock.now())
     }
 
-    /// Hands an answer on; one that asks for a pause keeps all later calls away for it.
-    pub(crate) fn heed<T>(&self, answer: Result<T, ProviderError>) -> Result<T, ProviderError> {
+    /// Counts a provider response and returns it unchanged. A rate-limit error pauses all later
+    /// calls for the requested time.
+    pub(crate) fn record_retry_after<T>(
+        &self,
+        answer: Result<T, ProviderError>,
+    ) -> Result<T, ProviderError> {
         if let Some((counts, name)) = &self.counts {
             counts.note(name, &answer);
         }
@@ -166,7 +177,7 @@ impl RateLimitedProvider {
     }
 }
 
-/// When the next call may be made; it is taken.
+/// Reserves the next slot in `bucket` and returns the time at which the call may be made.
 fn reserve(bucket: &Mutex<Bucket>, now: Instant) -> Instant {
     let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
     let tolerance = bucket.burst.saturating_sub(bucket.step);
@@ -183,15 +194,14 @@ mod tests {
     use super::*;
     use crate::testing::ScriptedCloud;
 
-    /// Times, in milliseconds, at which `count` calls that are asked for now may be made.
+    /// Reserves `count` calls and returns their times, in milliseconds since `start`.
     fn times(paced: &RateLimitedProvider, start: Instant, count: usize) -> Vec<u128> {
         let now = paced.clock.now();
         (0..count).map(|_| reserve(&paced.bucket, now).since(start).as_millis()).collect()
     }
 
-    /// Without it a burst of orders would be answered with a ban, or a rate that nobody uses would be lost.
     #[tokio::test]
-    async fn calls_come_at_the_configured_rate() {
+    async fn provider_calls_are_limited_to_configured_rate() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cloud: Arc<dyn Provider> = Arc::new(ScriptedCloud::new(clock.clone()));
@@ -204,12 +214,11 @@ mod tests {
         paced.pause(Duration::from_secs(7));
         assert_eq!(times(&paced, start, 1), [67_000]);
         paced.pause(Duration::from_secs(86_400));
-        assert_eq!(times(&paced, start, 1), [360_000], "nobody closes a cloud for a day");
+        assert_eq!(times(&paced, start, 1), [360_000], "a requested pause must be capped");
     }
 
-    /// Without it one refusal would bring the next: all that waited meanwhile would call at the same moment.
     #[tokio::test]
-    async fn orders_that_waited_for_a_closed_provider_keep_their_distance() {
+    async fn launches_queued_during_a_pause_stay_rate_limited_after_it() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cloud: Arc<dyn Provider> = Arc::new(ScriptedCloud::new(clock.clone()));
@@ -220,7 +229,7 @@ mod tests {
         let order = || {
             let (paced, clock) = (Arc::clone(&paced), clock.clone());
             tokio::spawn(async move {
-                paced.acquire_for_order().await;
+                paced.acquire_for_launch().await;
                 clock.now().since(start).as_millis()
             })
         };

@@ -1,29 +1,31 @@
-//! What wants a person: few things, each of which nobody but a person can mend.
+//! The conditions that raise alerts. Only problems that need an operator are included.
 
 use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::{Alert, BreakerScope, FleetState, LogTime, Pool};
 use navarch_proto::fleet::PoolSpec;
 
-/// How long a pool may be short before it counts: machines take time, and stocks come back.
+/// How long a pool must stay below its target before an alert fires. Launches take time, and
+/// capacity shortages often pass.
 const SHORT_FOR: Duration = Duration::from_mins(30);
-/// How long a breaker may be open.
+/// How long a breaker must stay open before an alert fires.
 const OPEN_FOR: Duration = Duration::from_mins(5);
-/// Backups older than that are missed.
+/// Age of the latest backup at which an alert fires.
 const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
 
-/// Something that may want a person.
+/// A condition that raises an alert if it persists.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Condition {
     pub(crate) key: String,
     pub(crate) subject: String,
     pub(crate) text: String,
-    /// How long it must last.
+    /// How long the condition must persist before the alert fires.
     pub(crate) lasting: Duration,
 }
 
 impl Condition {
-    /// The conditions that keep the firing alerts with this key prefix as they are.
+    /// Returns one condition per firing alert whose key starts with `prefix`, so that those alerts
+    /// are not resolved.
     pub(crate) fn still_firing(fleet: &FleetState, prefix: &str) -> Vec<Self> {
         let firing = fleet.alerts().filter(|one| one.over.is_none() && one.key.starts_with(prefix));
         let condition = |alert: &Arc<Alert>| Self {
@@ -36,12 +38,13 @@ impl Condition {
     }
 }
 
-/// Supplies conditions that only the leader knows, because they are not in the replicated state.
+/// Supplies alert conditions that only the leader knows, because they are not in the replicated
+/// state.
 pub(crate) trait AlertSource: Send + Sync {
     fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition>;
 }
 
-/// Everything that holds now.
+/// Returns all alert conditions that are currently true of the fleet state.
 pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     let mut all = Vec::new();
     let of_fleet = |key: &str, text: String| Condition {
@@ -54,14 +57,15 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
         all.push(of_fleet("superseded", reason));
     }
     if fleet.adoption().is_some() {
-        let text = "the fleet was restored from a snapshot and stands still until somebody runs `navarch snapshot end-adoption`";
+        let text = "the fleet was restored from a snapshot and is paused in adopt mode until an \
+             operator runs `navarch snapshot end-adoption`";
         all.push(of_fleet("adoption", text.to_owned()));
     }
     if let Some(backup) = fleet.last_backup()
         && LogTime::from_ms(backup.taken_ms).plus_ms(BACKUP_AGE_MS) < now
     {
         let taken = LogTime::from_ms(backup.taken_ms).to_timestamp();
-        all.push(of_fleet("backup", format!("the last backup is of {taken}")));
+        all.push(of_fleet("backup", format!("the last backup was taken at {taken}")));
     }
     all.extend(open_breakers(fleet, now));
     for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
@@ -73,7 +77,8 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     all
 }
 
-/// Breakers of zones open with those of their pools.
+/// Returns a condition for each open fleet or pool breaker without an override. Zone breakers are
+/// omitted because they open together with pool breakers.
 fn open_breakers(fleet: &FleetState, now: LogTime) -> impl Iterator<Item = Condition> {
     let wanted = move |scope| matches!(scope, BreakerScope::Fleet | BreakerScope::Pool);
     fleet.breakers().filter_map(move |(key, breaker)| {
@@ -102,7 +107,7 @@ fn short(fleet: &FleetState, pool: &Pool) -> Option<Condition> {
     })
 }
 
-/// The highest mark of its budget that a pool has passed this month.
+/// Returns a condition for the highest cost budget threshold that the pool has crossed this month.
 fn budget_mark(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<Condition> {
     let (budget, name) = (spec.budget.as_ref()?, &spec.name);
     let spent = fleet.spent_this_month(name, now);

@@ -8,20 +8,21 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "notifications";
 const PERIOD: Duration = Duration::from_secs(5);
-/// Between two tries where whoever is to be told does not answer.
-const TRY_AGAIN: Duration = Duration::from_secs(30);
+/// Retry interval after a webhook call has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Makes whoever is told, or says why that cannot be.
+/// Builds the alert webhook from its configuration.
 pub type BuildWebhook =
     Arc<dyn Fn(&NotificationsSpec) -> Result<AlertWebhook, NotifyError> + Send + Sync>;
 
-/// Tells of alerts that nobody was told of yet. What was told is in the log; a leader that dies in between tells it again.
+/// The controller that sends undelivered alerts to the webhook. Delivery is at least once: it is
+/// recorded in the log afterwards, so a leader crash can cause a duplicate.
 pub struct AlertSender {
     build: BuildWebhook,
     cluster: String,
     built: Option<(NotificationsSpec, AlertWebhook)>,
     failing: bool,
-    /// Whose beginning may have been heard, although no answer came.
+    /// Keys of the alerts that the webhook may have received, even if it did not respond.
     tried: BTreeSet<Arc<str>>,
 }
 
@@ -57,7 +58,7 @@ impl Controller for AlertSender {
     }
 
     fn period(&self, _: &FleetState, _: u64) -> Duration {
-        if self.failing { TRY_AGAIN } else { PERIOD }
+        if self.failing { RETRY_INTERVAL } else { PERIOD }
     }
 
     fn works_while_adopting(&self) -> bool {
@@ -72,8 +73,9 @@ impl Controller for AlertSender {
         let spec = fleet.settings().notifications.clone();
         for alert in waiting {
             let is_over = alert.over.is_some();
-            let told = match &spec {
-                // What is over is taken off the list, also if there is nobody to tell, or nothing to take back.
+            let sent = match &spec {
+                // A resolved alert is marked as delivered even if no webhook is configured or the
+                // alert was never sent, so that it gets removed.
                 None if !is_over => continue,
                 None => Ok(()),
                 Some(_) if is_over && !alert.told && !self.tried.contains(&alert.key) => Ok(()),
@@ -82,15 +84,15 @@ impl Controller for AlertSender {
                     let message = self.message(alert);
                     match self.webhook(spec) {
                         Ok(_) if leader.check_lease().is_err() => return report,
-                        Ok(webhook) => webhook.tell(&message).await,
+                        Ok(webhook) => webhook.send(&message).await,
                         Err(error) => Err(error),
                     }
                 }
             };
-            if let Err(error) = told {
+            if let Err(error) = sent {
                 self.failing = true;
                 report.fail(format!("server.notifications: {error}"));
-                // Others may be heard.
+                // A refusal affects only this alert, so the others are still sent.
                 if matches!(error, NotifyError::Refused(_)) {
                     continue;
                 }
@@ -105,7 +107,7 @@ impl Controller for AlertSender {
                 of_end: is_over,
                 ..RecordAlert::default()
             };
-            if leader.carry_out([Kind::RecordAlert(record)], &mut report).await.is_break() {
+            if leader.apply_steps([Kind::RecordAlert(record)], &mut report).await.is_break() {
                 return report;
             }
         }

@@ -15,16 +15,17 @@ use crate::periods::IDLE_PERIOD;
 const NAME: &str = "alerts";
 const PERIOD: Duration = Duration::from_secs(15);
 
-/// Notes what wants a person, once it has lasted, and that it is over. In the log, so that a change of leader tells nobody twice.
+/// The controller that fires an alert once its condition has persisted, and resolves it when the
+/// condition clears. Alerts are stored in the log, so a leader change does not fire them again.
 #[derive(Default)]
 pub(crate) struct Alerts {
-    /// Since when this leader sees what holds.
+    /// When this leader first observed each active condition.
     since: BTreeMap<String, Instant>,
     sources: Vec<Box<dyn AlertSource>>,
 }
 
 impl Alerts {
-    /// The same, which also raises alerts for the conditions of `source`.
+    /// Adds `source` as a further source of alert conditions.
     pub(crate) fn with_source(mut self, source: Box<dyn AlertSource>) -> Self {
         self.sources.push(source);
         self
@@ -69,8 +70,7 @@ impl Controller for Alerts {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let has_lost =
-            fleet.nodes_wanting_attention().any(|node| node.is_lost() && !node.is_gone());
+        let has_lost = fleet.inactive_nodes().any(|node| node.is_lost() && !node.is_gone());
         if has_lost { IDLE_PERIOD } else { PERIOD }
     }
 
@@ -86,7 +86,7 @@ impl Controller for Alerts {
         let mut report = Report::default();
         let now = (leader.store().clock().now(), LogTime::from_ms(leader.now_ms()));
         let steps = self.plan(&leader.view().fleet, now);
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

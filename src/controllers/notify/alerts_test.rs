@@ -5,23 +5,22 @@ use crate::testing::{TestFleet, pool, spec};
 
 fn keys(world: &TestFleet) -> Vec<String> {
     let fleet = world.fleet();
-    let standing = fleet.alerts().filter(|alert| alert.over.is_none());
-    standing.map(|alert| alert.key.to_string()).collect()
+    let firing = fleet.alerts().filter(|alert| alert.over.is_none());
+    firing.map(|alert| alert.key.to_string()).collect()
 }
 
-/// Without it a person would be woken by every short lack, by none, or again with each new leader.
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_that_stays_short_is_told_of_once() {
+async fn pool_below_target_fires_one_alert_after_thirty_minutes() {
     let world = TestFleet::new(vec![pool("a", 2, 5)]);
     world.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let hold =
         |reason: &str| Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason: reason.to_owned() });
-    world.accept(hold("sold out"));
+    world.accept(hold("no capacity"));
     let mut controller = Alerts::default();
     world.reconcile(&mut controller);
     world.advance(1_700).await;
     world.reconcile(&mut controller);
-    assert_eq!(keys(&world), Vec::<String>::new(), "it may pass");
+    assert_eq!(keys(&world), Vec::<String>::new(), "the shortage has not lasted long enough");
     world.advance(200).await;
     for mut controller in [controller, Alerts::default()] {
         world.reconcile(&mut controller);
@@ -34,9 +33,8 @@ async fn a_pool_that_stays_short_is_told_of_once() {
     assert_eq!(world.events("alert"), ["alert-firing", "alert-resolved"]);
 }
 
-/// Without it a budget would be passed in silence, or told of at each look.
 #[tokio::test(flavor = "current_thread")]
-async fn each_mark_of_a_budget_is_told_of() {
+async fn each_cost_budget_threshold_fires_one_alert() {
     let mut thrifty = pool("a", 1, 5);
     thrifty.budget = Some(Budget { dollars_a_month: 10.0, at_percent: vec![50, 100], hold: false });
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
@@ -46,16 +44,16 @@ async fn each_mark_of_a_budget_is_told_of() {
     world.running("i1", "a");
     let price = world.instance("i1").price_per_hour;
     let mut controller = Alerts::default();
-    let mut told = Vec::new();
+    let mut alert_counts = Vec::new();
     for percent in [40.0, 55.0, 60.0, 110.0] {
         let spent_s = Duration::from_secs_f64(percent / 100.0 * 10.0 / price * 3_600.0).as_secs();
         let passed_s =
             (world.store.log_time_ms() - world.instance("i1").created_at.as_ms()) / 1_000;
         world.advance(spent_s.saturating_sub(passed_s)).await;
         world.reconcile(&mut controller);
-        told.push(keys(&world).len());
+        alert_counts.push(keys(&world).len());
     }
-    assert_eq!(told, [0, 1, 1, 1]);
+    assert_eq!(alert_counts, [0, 1, 1, 1]);
     let events = world.events("alert");
     assert_eq!(events.iter().filter(|kind| *kind == "alert-firing").count(), 2, "{events:?}");
 }

@@ -19,29 +19,30 @@ use crate::{
 };
 
 const NAME: &str = "announcer";
-/// Calls to the workload system under way at once.
-const CALLS: usize = 64;
-/// How often a notice is tried: for about a minute.
+/// Maximum number of concurrent calls to the workload system.
+const MAX_IN_FLIGHT: usize = 64;
+/// Maximum number of attempts per notification, which take about a minute in total.
 const ATTEMPTS: u32 = 7;
-/// How long before its session a leader looks back for notices that its predecessor may not have given, in
-/// milliseconds: as long as a notice is tried.
+/// How far before its session a new leader looks for events that its predecessor may not have
+/// delivered, in milliseconds. The value matches the retry period.
 const LOOK_BACK_MS: u64 = 60_000;
-/// How long one pass waits for answers; later ones are taken up by the next pass.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long one pass waits for responses. The next pass handles later ones.
+const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Tells the workload system of cordons and uncordons, as well as that can be done: a notice is tried for a
-/// minute and then given up, and nothing waits for it. Of several changes of a node the last one is told.
+/// The controller that notifies the workload system of cordons and uncordons. Delivery is best
+/// effort: a notification is retried for a minute and then dropped, and nothing waits for it. Only
+/// the latest change per node is sent.
 pub(crate) struct CordonNotifier {
     notifiers: Arc<Notifiers>,
-    /// Up to where the journal was read; none: the session is fresh.
+    /// The index of the last event read, or `None` before the session's first pass.
     read_to: Option<u64>,
-    /// What is to be told, by node.
+    /// The pending notification for each node.
     waiting: BTreeMap<String, Arc<Announcement>>,
     calls: KeyedCalls<String, (Arc<Announcement>, Result<(), NotifyError>)>,
     retries: Retries<String>,
 }
 
-/// Something to tell of a node.
+/// A pending cordon or uncordon notification for one node.
 #[derive(Debug, PartialEq, Eq)]
 struct Announcement {
     event_index: u64,
@@ -75,7 +76,7 @@ impl CordonNotifier {
         }
     }
 
-    /// Takes up what the journal has that was not there the last time.
+    /// Queues notifications for the events added since the last call.
     fn read(&mut self, fleet: &FleetState) {
         let newest = fleet.last_event_index();
         let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
@@ -84,10 +85,10 @@ impl CordonNotifier {
             if fresh && time_ms(event) < since_ms {
                 continue;
             }
-            let Some(node_id) = node_of(event).filter(|_| ends_earlier(&event.kind)) else {
+            let Some(node_id) = node_of(event).filter(|_| supersedes_pending(&event.kind)) else {
                 continue;
             };
-            if Workloads::of(fleet, pool_of(fleet, node_id)) != Workloads::Told {
+            if Workloads::of(fleet, pool_of(fleet, node_id)) != Workloads::Notified {
                 self.waiting.remove(node_id);
                 continue;
             }
@@ -104,15 +105,15 @@ impl CordonNotifier {
         let due = self.waiting.iter().filter(|(node_id, _)| {
             !self.calls.is_busy(node_id) && self.retries.is_due(node_id, now)
         });
-        let room = CALLS.saturating_sub(self.calls.count());
+        let room = MAX_IN_FLIGHT.saturating_sub(self.calls.count());
         let due: Vec<_> = due.take(room).map(|(_, one)| Arc::clone(one)).collect();
         for announcement in due {
             let lane = announcement.notice.node_id.clone();
             let notifier = self.notifiers.notifier(fleet, pool_of(fleet, &lane));
             let leader = leader.clone();
             self.calls.begin(lane, async move {
-                let told = tell(&leader, notifier, &announcement).await;
-                (announcement, told)
+                let result = send(&leader, notifier, &announcement).await;
+                (announcement, result)
             });
         }
     }
@@ -120,15 +121,15 @@ impl CordonNotifier {
     fn conclude(
         &mut self,
         announcement: &Announcement,
-        told: Result<(), NotifyError>,
+        result: Result<(), NotifyError>,
         now: Instant,
         report: &mut Report,
     ) {
         let node_id = &announcement.notice.node_id;
-        // Something newer may have come for the node meanwhile; that has its own turn.
+        // A newer notification for the node may have been queued in the meantime, and must be kept.
         let event_index = announcement.event_index;
         let is_last = self.waiting.get(node_id).is_some_and(|one| one.event_index == event_index);
-        let error = match told {
+        let error = match result {
             Ok(()) => {
                 report.steps += 1;
                 None
@@ -146,7 +147,7 @@ impl CordonNotifier {
             self.retries.forget(node_id);
         }
         if let Some(error) = error {
-            let next = if again { "is tried again" } else { "is given up" };
+            let next = if again { "will be retried" } else { "was dropped" };
             let what = announcement.kind.name();
             report.fail(format!("the {what} notice for node {node_id} {next}: {error}"));
         }
@@ -157,8 +158,8 @@ fn pool_of<'a>(fleet: &'a FleetState, node_id: &str) -> Option<&'a PoolName> {
     fleet.node(node_id)?.pool.as_ref()
 }
 
-/// Whether an event makes what was to be told of its node before it out of date.
-fn ends_earlier(kind: &str) -> bool {
+/// Returns whether an event of this kind makes a node's pending notification obsolete.
+fn supersedes_pending(kind: &str) -> bool {
     [
         EventKind::NodeCordoned,
         EventKind::NodeUncordoned,
@@ -171,8 +172,8 @@ fn ends_earlier(kind: &str) -> bool {
     .any(|one| one.as_str() == kind)
 }
 
-/// What the workload system is told of an event. Drains are the drainer's, and a drain that the workload
-/// system refused is no news to it.
+/// Returns the notification for an event, if any. Drains are left to the drainer, and the workload
+/// system is not notified of a drain that it refused itself.
 fn announcement(event: &FleetEvent, node_id: &str) -> Option<Announcement> {
     let refused_by_it = event.actor == "controller:drainer";
     let kind = match event.kind.as_str() {
@@ -191,13 +192,13 @@ fn announcement(event: &FleetEvent, node_id: &str) -> Option<Announcement> {
     Some(Announcement { event_index: event.index, kind, notice })
 }
 
-async fn tell(
+async fn send(
     leader: &LeaderSession,
     notifier: Result<Arc<dyn Notifier>, NotifyError>,
     announcement: &Announcement,
 ) -> Result<(), NotifyError> {
     let notifier = notifier?;
-    leader.check_lease().map_err(|doubt| NotifyError::Failed(doubt.to_string()))?;
+    leader.check_lease().map_err(|error| NotifyError::Failed(error.to_string()))?;
     match announcement.kind {
         AnnouncementKind::Cordon => notifier.cordon(&announcement.notice).await,
         AnnouncementKind::Uncordon => notifier.uncordon(&announcement.notice).await,
@@ -226,11 +227,11 @@ impl Controller for CordonNotifier {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         self.read(&fleet);
         self.begin(leader, &fleet, clock.now());
-        while let Some((_, (announcement, told))) = self.calls.next(&clock, until).await {
-            self.conclude(&announcement, told, clock.now(), &mut report);
+        while let Some((_, (announcement, result))) = self.calls.next(&clock, until).await {
+            self.conclude(&announcement, result, clock.now(), &mut report);
             self.begin(leader, &fleet, clock.now());
         }
         report

@@ -37,26 +37,24 @@ fn drain(world: &TestFleet, node_id: &str) {
     world.accept(Kind::DrainNode(DrainNode { node_id, ..DrainNode::default() }));
 }
 
-/// Without it the workload system would send jobs to a node that must not get any.
 #[tokio::test(flavor = "current_thread")]
-async fn cordons_and_uncordons_are_told_once() {
+async fn cordons_and_uncordons_are_notified_once() {
     let world = world();
     let mut announcer = announcer(&world);
     assert_eq!(world.reconcile(&mut announcer), Report::default());
     cordon(&world, "m-i1", "fan noise");
     assert_eq!(world.reconcile(&mut announcer).steps, 1);
     assert_eq!(world.workloads.take_calls(), ["cordon m-i1: fan noise"]);
-    uncordon(&world, "m-i1", "mended");
+    uncordon(&world, "m-i1", "repaired");
     cordon(&world, "m-i2", "");
     world.reconcile(&mut announcer);
-    assert_eq!(world.workloads.take_calls(), ["uncordon m-i1: mended", "cordon m-i2: "]);
+    assert_eq!(world.workloads.take_calls(), ["uncordon m-i1: repaired", "cordon m-i2: "]);
     assert_eq!(world.reconcile(&mut announcer), Report::default());
     assert_eq!(world.workloads.take_calls(), [""; 0]);
 }
 
-/// Without it a notice that was overtaken would be the last that the workload system hears.
 #[tokio::test(flavor = "current_thread")]
-async fn the_last_of_several_changes_is_told() {
+async fn only_latest_change_per_node_is_notified() {
     let world = world();
     let mut announcer = announcer(&world);
     cordon(&world, "m-i1", "");
@@ -67,9 +65,9 @@ async fn the_last_of_several_changes_is_told() {
     assert_eq!(
         world.workloads.take_calls(),
         ["uncordon m-i1: never mind"],
-        "drains are not its own"
+        "drains are left to the drainer"
     );
-    // One that failed makes room for what comes after it.
+    // A newer notification replaces one that is waiting for a retry.
     world.workloads.answer([failed()]);
     cordon(&world, "m-i1", "one");
     world.reconcile(&mut announcer);
@@ -78,9 +76,8 @@ async fn the_last_of_several_changes_is_told() {
     assert_eq!(world.workloads.take_calls(), ["cordon m-i1: one", "uncordon m-i1: two"]);
 }
 
-/// Without it a drain that the pool took back would leave its node without work for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_drain_taken_back_by_us_is_told() {
+async fn cancelled_drain_is_notified_as_cordon_or_uncordon() {
     let world = world();
     let mut announcer = announcer(&world);
     let refuse = |node_id: &str| {
@@ -97,7 +94,7 @@ async fn a_drain_taken_back_by_us_is_told() {
     world.reconcile(&mut announcer);
     let expected = ["uncordon m-i1: wanted again", "cordon m-i2: wanted again"];
     assert_eq!(world.workloads.take_calls(), expected);
-    // What the workload system refused itself is no news to it.
+    // The workload system is not notified of a drain that it refused itself.
     drain(&world, "m-i1");
     let leader = world.leader("drainer");
     leader.propose(Kind::RefuseDrain(refuse("m-i1"))).await.unwrap();
@@ -105,10 +102,8 @@ async fn a_drain_taken_back_by_us_is_told() {
     assert_eq!(world.workloads.take_calls(), [""; 0]);
 }
 
-/// Without it a workload system that is away for a moment would miss a cordon, or one that is away for good
-/// be called for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_notice_is_tried_for_a_minute() {
+async fn failed_cordon_notification_is_retried_for_a_minute() {
     let world = world();
     let mut announcer = announcer(&world);
     world.workloads.answer((0..20).map(|_| failed()));
@@ -125,28 +120,30 @@ async fn a_notice_is_tried_for_a_minute() {
         world.advance(1).await;
     }
     assert_eq!(tries, ATTEMPTS as usize);
-    assert_eq!(last, "the cordon notice for node m-i1 is given up: 503 Service Unavailable: later");
-    assert_eq!(world.node("m-i1").administrative.to_string(), "cordoned", "it stands all the same");
+    assert_eq!(last, "the cordon notice for node m-i1 was dropped: 503 Service Unavailable: later");
+    assert_eq!(
+        world.node("m-i1").administrative.to_string(),
+        "cordoned",
+        "the cordon must remain in effect"
+    );
 }
 
-/// Without it a refused notice would be repeated although the answer stays the same.
 #[tokio::test(flavor = "current_thread")]
-async fn a_refused_notice_is_given_up() {
+async fn refused_cordon_notification_is_not_retried() {
     let world = world();
     let mut announcer = announcer(&world);
     world.workloads.answer([refused()]);
     cordon(&world, "m-i1", "");
     let report = world.reconcile(&mut announcer);
     assert_eq!(report.failed, 1);
-    assert!(report.last_error.contains("is given up: refused: 403"), "{report:?}");
+    assert!(report.last_error.contains("was dropped: refused: 403"), "{report:?}");
     world.advance(120).await;
     world.reconcile(&mut announcer);
     assert_eq!(world.workloads.take_calls().len(), 1);
 }
 
-/// Without it a change of leader would swallow a notice; a lasting one would repeat those of long ago.
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_looks_back_a_minute() {
+async fn new_leader_resends_only_notifications_from_last_minute() {
     let mut world = world();
     cordon(&world, "m-i1", "long ago");
     world.advance(61).await;
@@ -156,9 +153,9 @@ async fn a_new_leader_looks_back_a_minute() {
     assert_eq!(world.workloads.take_calls(), ["cordon m-i2: just now"]);
 }
 
-/// Without it an uncordon on its way could arrive after the drain that followed it.
+/// Concurrent calls for one node could reach the workload system out of order.
 #[tokio::test(flavor = "current_thread")]
-async fn a_node_is_told_one_thing_at_a_time() {
+async fn drain_notification_waits_for_in_flight_cordon_of_same_node() {
     let world = world();
     let busy_keys = BusyKeys::default();
     let mut announcer = CordonNotifier::new(Arc::clone(&world.notifiers), busy_keys.clone());

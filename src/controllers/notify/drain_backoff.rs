@@ -5,12 +5,14 @@ use navarch_proto::fleet::proposal::Kind;
 
 use crate::notify::event_mapping::{node_of, time_ms};
 
-/// First and longest pause before a drain is ordered again that the workload system refused, in milliseconds.
+/// Initial delay before a drain that the workload system refused is requested again, in
+/// milliseconds.
 const FIRST_PAUSE_MS: u64 = 60_000;
 const LONGEST_PAUSE_MS: u64 = 1_800_000;
 
-/// The nodes whose drain the workload system refused lately. A controller that orders drains leaves them alone
-/// for a while: a minute, and twice as long after each further refusal, half an hour at most.
+/// Tracks nodes whose drain the workload system recently refused, so that controllers delay
+/// draining them again. The delay starts at one minute and doubles with each refusal, up to 30
+/// minutes.
 #[derive(Default)]
 pub(crate) struct DrainBackoff {
     read_to: u64,
@@ -23,7 +25,7 @@ struct Refusal {
 }
 
 impl DrainBackoff {
-    /// Takes up what the journal has that was not there the last time.
+    /// Updates the backoff from the events added since the last call.
     pub(crate) fn read(&mut self, fleet: &FleetState) {
         for event in fleet.events_since(self.read_to, usize::MAX) {
             let Some(node_id) = node_of(event) else { continue };
@@ -43,12 +45,12 @@ impl DrainBackoff {
         self.read_to = fleet.last_event_index();
     }
 
-    /// Whether a node's drain should not be ordered again yet.
+    /// Returns whether the node is still in its backoff period.
     pub(crate) fn hold(&self, node_id: &str, now_ms: u64) -> bool {
         self.refused.get(node_id).is_some_and(|refusal| now_ms < refusal.until_ms)
     }
 
-    /// Whether a step is the drain of a node that should be left alone.
+    /// Returns whether `step` would drain a node that is still in its backoff period.
     pub(crate) fn forbid(&self, step: &Kind, now_ms: u64) -> bool {
         matches!(step, Kind::DrainNode(drain) if self.hold(&drain.node_id, now_ms))
     }

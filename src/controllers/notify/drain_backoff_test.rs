@@ -29,7 +29,7 @@ async fn refuse_as(world: &TestFleet, controller: &'static str) {
     world.leader(controller).propose(Kind::RefuseDrain(refusal)).await.unwrap();
 }
 
-/// Seconds for which a node is left alone from now on.
+/// Returns the remaining drain backoff of node `m-i1`, in seconds.
 fn held_s(world: &TestFleet, drain_backoff: &mut DrainBackoff) -> u64 {
     drain_backoff.read(&world.fleet());
     let now_ms = world.now_ms();
@@ -37,9 +37,8 @@ fn held_s(world: &TestFleet, drain_backoff: &mut DrainBackoff) -> u64 {
     (0..4_000).find(|seconds| !held(*seconds)).unwrap()
 }
 
-/// Without it a pool above its target would order a refused drain again every few seconds, for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_refused_node_is_left_alone_for_longer_and_longer() {
+async fn drain_backoff_doubles_with_each_refusal() {
     let world = world();
     let mut drain_backoff = DrainBackoff::default();
     assert_eq!(held_s(&world, &mut drain_backoff), 0);
@@ -49,7 +48,8 @@ async fn a_refused_node_is_left_alone_for_longer_and_longer() {
         pauses.push(held_s(&world, &mut drain_backoff));
     }
     assert_eq!(pauses, [60, 120, 240, 480, 960, 1_800, 1_800]);
-    // A drain that was accepted begins the count anew; one that we took back ourselves is no refusal.
+    // An accepted drain resets the backoff, and a drain that Navarch cancels does not count as a
+    // refusal.
     drain(&world);
     let accept = AcceptDrain { node_id: "m-i1".to_owned(), ..AcceptDrain::default() };
     world.accept(Kind::AcceptDrain(accept));
@@ -58,9 +58,8 @@ async fn a_refused_node_is_left_alone_for_longer_and_longer() {
     assert_eq!(held_s(&world, &mut drain_backoff), 0);
 }
 
-/// Without it one machine that may not go would keep its pool above its target.
 #[tokio::test(flavor = "current_thread")]
-async fn another_machine_goes_instead() {
+async fn scale_down_picks_another_node_after_refused_drain() {
     let world = world();
     let mut scale_down = ScaleDown::new(std::sync::Arc::clone(&world.liveness));
     let scale =

@@ -21,28 +21,29 @@ use crate::{
 };
 
 const NAME: &str = "drainer";
-/// Calls to the workload system under way at once.
-const CALLS: usize = 64;
-/// Pause before the workload system is asked again about a node that it still empties.
-const ASK_AGAIN: Duration = Duration::from_secs(5);
-/// How long one pass waits for answers; later ones are taken up by the next pass, which sees to new drains
-/// meanwhile.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// Maximum number of concurrent calls to the workload system.
+const MAX_IN_FLIGHT: usize = 64;
+/// Interval between status queries for a node that is still draining.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long one pass waits for responses. The next pass handles later responses and also picks up
+/// new drains.
+const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Sees every drain to its end that no scheduler sees to, see `scheduling`: tells the workload system, asks it until the node is drained, and gives up
-/// at the drain's deadline. Without a workload system a drain is over at once.
+/// The controller that completes the drains of nodes without a scheduler integration (see
+/// `scheduling`). It notifies the workload system and polls it until the node is drained or the
+/// deadline passes. Without a workload system, a drain finishes immediately.
 pub(crate) struct Drainer {
     notifiers: Arc<Notifiers>,
     calls: KeyedCalls<String, (Arc<Node>, Result<Answer, NotifyError>)>,
-    /// When a node is told or asked about again. Dies with the session: a new leader tells at once, which is
-    /// safe, since a notice may come twice.
+    /// When each node's next call is due. A new leader starts without this state and calls
+    /// immediately, which is safe because notifications may be repeated.
     retries: Retries<String>,
 }
 
-/// What the workload system says of a drain.
+/// The workload system's response to a drain notification or status query.
 #[derive(Debug)]
 enum Answer {
-    TookNotice,
+    Accepted,
     Status(DrainStatus),
 }
 
@@ -51,13 +52,13 @@ impl Drainer {
         Self { notifiers, calls: KeyedCalls::new(busy_keys), retries: Retries::new() }
     }
 
-    /// The drains that the workload system should be told of, or asked about.
+    /// Returns the draining nodes that are due for a notification or a status query.
     fn due(&self, fleet: &FleetState, now: Instant) -> VecDeque<Arc<Node>> {
-        let nodes = fleet.nodes_wanting_attention().filter(|node| {
+        let nodes = fleet.inactive_nodes().filter(|node| {
             let id = node.id.as_str().to_owned();
             under_way(node).is_some()
                 && !node.is_lost()
-                && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Told
+                && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Notified
                 && !self.calls.is_busy(&id)
                 && self.retries.is_due(&id, now)
         });
@@ -65,7 +66,7 @@ impl Drainer {
     }
 
     fn begin(&mut self, leader: &LeaderSession, fleet: &FleetState, due: &mut VecDeque<Arc<Node>>) {
-        while self.calls.count() < CALLS
+        while self.calls.count() < MAX_IN_FLIGHT
             && let Some(node) = due.pop_front()
         {
             let notifier = self.notifiers.notifier(fleet, node.pool.as_ref());
@@ -86,36 +87,38 @@ impl Drainer {
     ) {
         let id = node.id.as_str().to_owned();
         let now = leader.store().clock().now();
-        let told = is_told(node);
+        let accepted_before = is_accepted(node);
         let step = match answer {
-            Ok(Answer::TookNotice) => accept(node),
-            Ok(Answer::Status(DrainStatus { drained: true, message })) => {
-                finish(node, &format!("the workload system says drained: {message}"))
-            }
+            Ok(Answer::Accepted) => accept(node),
+            Ok(Answer::Status(DrainStatus { drained: true, message })) => finish(
+                node,
+                &format!("the workload system reported the node as drained: {message}"),
+            ),
             Ok(Answer::Status(DrainStatus { drained: false, message })) => {
-                self.retries.rest(id, now + ASK_AGAIN);
-                let _ = leader.carry_out(waits_for(leader, node, message), report).await;
+                self.retries.rest(id, now + POLL_INTERVAL);
+                let _ = leader.apply_steps(waits_for(leader, node, message), report).await;
                 return;
             }
-            Err(NotifyError::Refused(words)) if !told => refuse(node, &words),
+            Err(NotifyError::Refused(words)) if !accepted_before => refuse(node, &words),
             Err(error) => {
-                let what = if told { "drain status" } else { "drain" };
-                report.fail(format!("{what} of node {id} is tried again: {error}"));
+                let what = if accepted_before { "drain status" } else { "drain" };
+                report.fail(format!("{what} request for node {id} will be retried: {error}"));
                 self.retries.failed(id, now);
                 return;
             }
         };
         self.retries.forget(&id);
         let failed = report.failed;
-        let _ = leader.carry_out([step], report).await;
-        // A workload system must not be told as fast as it answers.
+        let _ = leader.apply_steps([step], report).await;
+        // A failed proposal triggers backoff, so that the workload system is not called in a tight
+        // loop.
         if report.failed > failed {
             self.retries.failed(id, now);
         }
     }
 }
 
-/// The drain of a node, if there is one that has not ended.
+/// Returns the node's drain if it is still in progress.
 fn under_way(node: &Node) -> Option<Drain> {
     match node.administrative {
         SchedulingState::Draining(drain) => (!drain.drained).then_some(drain),
@@ -123,17 +126,17 @@ fn under_way(node: &Node) -> Option<Drain> {
     }
 }
 
-fn is_told(node: &Node) -> bool {
+fn is_accepted(node: &Node) -> bool {
     under_way(node).is_some_and(|drain| drain.accepted)
 }
 
-/// The drains that end whatever the workload system says.
+/// Returns proposals that finish the drains that no longer wait for the workload system.
 fn plan(fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
     let ended = |node: &Arc<Node>| {
         let workloads = Workloads::of(fleet, node.pool.as_ref());
         finished(node, workloads, now_ms).map(|why| finish(node, why))
     };
-    fleet.nodes_wanting_attention().filter_map(ended).collect()
+    fleet.inactive_nodes().filter_map(ended).collect()
 }
 
 fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static str> {
@@ -141,7 +144,7 @@ fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static s
     if node.is_lost() {
         return Some("the node is lost: nothing to wait for");
     }
-    if workloads == Workloads::Nobody {
+    if workloads == Workloads::Unconfigured {
         return Some("no workload system is configured: nothing to wait for");
     }
     let passed = drain.deadline.map(LogTime::as_ms).is_some_and(|deadline| deadline <= now_ms);
@@ -153,7 +156,8 @@ fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static s
     passed.then_some(why)
 }
 
-/// Notes what a node's drain waits for, where that is news. A group at level 0 has no place for it.
+/// Returns a proposal that records what a node's drain is waiting for, if that has changed. Feature
+/// level 0 cannot store it.
 fn waits_for(leader: &LeaderSession, node: &Node, message: String) -> Option<Kind> {
     let node_id = node.id.as_str().to_owned();
     let record = SchedulerNodeRecord { node_id, waits_for: message, ..Default::default() };
@@ -163,7 +167,7 @@ fn waits_for(leader: &LeaderSession, node: &Node, message: String) -> Option<Kin
 }
 
 pub(crate) fn finish(node: &Node, why: &str) -> Kind {
-    // What the drain was for stays to be read.
+    // The original reason for the drain is kept as a prefix.
     let reason = match &*node.administrative_reason {
         "" => why.to_owned(),
         cause => format!("{cause}; {why}"),
@@ -190,15 +194,16 @@ fn refuse(node: &Node, words: &str) -> Kind {
     })
 }
 
-/// Tells the workload system of a drain, or asks it about one that it knows.
+/// Notifies the workload system of a drain, or queries the drain's status if it was already
+/// accepted.
 async fn call(
     leader: &LeaderSession,
     notifier: Result<Arc<dyn Notifier>, NotifyError>,
     node: &Node,
 ) -> Result<Answer, NotifyError> {
     let notifier = notifier?;
-    leader.check_lease().map_err(|doubt| NotifyError::Failed(doubt.to_string()))?;
-    if is_told(node) {
+    leader.check_lease().map_err(|error| NotifyError::Failed(error.to_string()))?;
+    if is_accepted(node) {
         return notifier.drain_status(node.id.as_str()).await.map(Answer::Status);
     }
     let notice = Notice {
@@ -206,7 +211,7 @@ async fn call(
         reason: node.administrative_reason.to_string(),
         at_ms: leader.now_ms(),
     };
-    notifier.drain(&notice).await.map(|()| Answer::TookNotice)
+    notifier.drain(&notice).await.map(|()| Answer::Accepted)
 }
 
 #[async_trait]
@@ -216,7 +221,7 @@ impl Controller for Drainer {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let waits = fleet.nodes_wanting_attention().any(|node| under_way(node).is_some());
+        let waits = fleet.inactive_nodes().any(|node| under_way(node).is_some());
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
@@ -232,11 +237,12 @@ impl Controller for Drainer {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         let mut due = self.due(&fleet, clock.now());
-        // Before any drain ends: one whose deadline is now is told as well.
+        // Calls start before drains are finished, so that a drain whose deadline has already passed
+        // is still notified.
         self.begin(leader, &fleet, &mut due);
-        let _ = leader.carry_out(plan(&fleet, leader.now_ms()), &mut report).await;
+        let _ = leader.apply_steps(plan(&fleet, leader.now_ms()), &mut report).await;
         while let Some((_, (node, answer))) = self.calls.next(&clock, until).await {
             self.conclude(leader, &node, answer, &mut report).await;
             self.begin(leader, &fleet, &mut due);

@@ -45,9 +45,8 @@ fn state(world: &TestFleet) -> (String, bool, String) {
     (node.administrative.to_string(), accepted, node.administrative_reason.to_string())
 }
 
-/// Without it a drain that nobody answers would never end, or its cause would be forgotten at its end.
 #[tokio::test(flavor = "current_thread")]
-async fn without_a_workload_system_a_drain_ends_at_once() {
+async fn drain_finishes_immediately_without_workload_system() {
     let world = world("noop");
     assert_eq!(finished(&world), None);
     drain(&world, 0);
@@ -59,9 +58,8 @@ async fn without_a_workload_system_a_drain_ends_at_once() {
     assert_eq!(world.workloads.take_calls(), [""; 0]);
 }
 
-/// Without it jobs would be cut off early, or a machine would wait for ever for a system that is down.
 #[tokio::test(flavor = "current_thread")]
-async fn a_drain_waits_for_its_deadline() {
+async fn unacknowledged_drain_finishes_at_its_deadline() {
     let world = world("webhook");
     drain(&world, world.now_ms() + 3_600_000);
     world.advance(3_599).await;
@@ -70,7 +68,7 @@ async fn a_drain_waits_for_its_deadline() {
     let reason = "maintenance; the drain's deadline passed before the workload system took notice";
     assert_eq!(finished(&world).as_deref(), Some(reason));
     world.reconcile(&mut world.drainer());
-    // A later order of the operator moves it; none at all is waited for without end.
+    // A drain without a deadline waits indefinitely, and a later drain request can set a deadline.
     world.accept(Kind::UncordonNode(UncordonNode {
         node_id: "m-i1".to_owned(),
         ..UncordonNode::default()
@@ -82,9 +80,8 @@ async fn a_drain_waits_for_its_deadline() {
     assert!(finished(&world).is_some(), "forced");
 }
 
-/// Without it a machine that is silent would be waited for until the deadline.
 #[tokio::test(flavor = "current_thread")]
-async fn a_lost_node_has_nothing_to_give_away() {
+async fn drain_of_lost_node_finishes_immediately() {
     let world = world("webhook");
     drain(&world, 0);
     let node_revision = world.node("m-i1").revision.0;
@@ -96,12 +93,15 @@ async fn a_lost_node_has_nothing_to_give_away() {
     }));
     assert!(finished(&world).is_some());
     world.reconcile(&mut world.drainer());
-    assert_eq!(world.workloads.take_calls(), [""; 0], "nobody is asked to empty it");
+    assert_eq!(
+        world.workloads.take_calls(),
+        [""; 0],
+        "the workload system must not be called for a lost node"
+    );
 }
 
-/// Without it a notifier that an operator takes out of the file would leave drains waiting for it.
 #[tokio::test(flavor = "current_thread")]
-async fn the_notifier_in_force_counts() {
+async fn removing_the_notifier_finishes_pending_drains() {
     let world = world("webhook");
     drain(&world, 0);
     let mut spec = (**world.fleet().spec().unwrap()).clone();
@@ -111,9 +111,8 @@ async fn the_notifier_in_force_counts() {
     assert!(finished(&world).is_some());
 }
 
-/// Without it a machine would be taken from under its jobs, or kept after they have left.
 #[tokio::test(flavor = "current_thread")]
-async fn the_workload_system_is_told_and_asked_until_it_is_done() {
+async fn workload_system_is_notified_and_polled_until_drained() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
@@ -121,20 +120,19 @@ async fn the_workload_system_is_told_and_asked_until_it_is_done() {
     assert_eq!(world.workloads.take_calls(), ["drain m-i1: maintenance"]);
     assert_eq!(state(&world), ("draining".to_owned(), true, "maintenance".to_owned()));
     world.workloads.answer_statuses([status(false), status(true)]);
-    let mut asked_s = Vec::new();
+    let mut polled_s = Vec::new();
     for second in 0..12 {
         world.reconcile(&mut drainer);
-        asked_s.extend(world.workloads.take_calls().iter().map(|_| second));
+        polled_s.extend(world.workloads.take_calls().iter().map(|_| second));
         world.advance(1).await;
     }
-    assert_eq!(asked_s, [0, 5], "not again once it is drained");
-    let reason = "maintenance; the workload system says drained: as it says";
+    assert_eq!(polled_s, [0, 5], "polling must stop once the node is drained");
+    let reason = "maintenance; the workload system reported the node as drained: as it says";
     assert_eq!(state(&world), ("drained".to_owned(), true, reason.to_owned()));
 }
 
-/// Without it a refused drain would go on, or a node would not return to what it was.
 #[tokio::test(flavor = "current_thread")]
-async fn a_refusal_rolls_the_drain_back() {
+async fn refused_drain_is_rolled_back() {
     let world = world("webhook");
     world.workloads.answer([refused()]);
     drain(&world, 0);
@@ -143,47 +141,45 @@ async fn a_refusal_rolls_the_drain_back() {
     let reason = "the workload system refused the drain: 403 Forbidden: job 7 must not move";
     assert_eq!(state(&world), ("active".to_owned(), false, reason.to_owned()));
     world.reconcile(&mut world.drainer());
-    assert_eq!(world.workloads.take_calls().len(), 1, "it is not told again");
+    assert_eq!(world.workloads.take_calls().len(), 1, "a refused drain must not be notified again");
 }
 
-/// Without it a refusal of an old order would undo what an operator has ordered meanwhile.
 #[tokio::test(flavor = "current_thread")]
-async fn a_refusal_that_comes_late_changes_nothing() {
+async fn stale_refusal_does_not_cancel_newer_drain() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
-    let told = Arc::clone(world.fleet().node("m-i1").unwrap());
+    let notified = Arc::clone(world.fleet().node("m-i1").unwrap());
     drain(&world, world.now_ms() + 60_000);
     let mut report = Report::default();
     let leader = world.leader(NAME);
     let refusal = Err(NotifyError::Refused("no".to_owned()));
-    drainer.conclude(&leader, &told, refusal, &mut report).await;
+    drainer.conclude(&leader, &notified, refusal, &mut report).await;
     assert_eq!((report.overtaken, report.failed), (1, 0));
     assert_eq!(state(&world).0, "draining");
-    // The new order is told as a new one.
+    // The newer drain gets a separate notification.
     world.reconcile(&mut drainer);
     assert!(state(&world).1);
 }
 
-/// Without it a workload system that restarts would end drains, or be called as fast as it fails.
 #[tokio::test(flavor = "current_thread")]
-async fn what_was_not_heard_is_told_again_until_the_deadline() {
+async fn failed_drain_notification_is_retried_until_deadline() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     world.workloads.answer((0..9).map(|_| failed()));
     drain(&world, world.now_ms() + 100_000);
-    let mut told_s: Vec<i32> = Vec::new();
+    let mut notified_s: Vec<i32> = Vec::new();
     for second in 0..110 {
         let report = world.reconcile(&mut drainer);
         if !world.workloads.take_calls().is_empty() {
-            told_s.push(second);
+            notified_s.push(second);
             assert_eq!(report.failed, 1);
-            assert!(report.last_error.contains("node m-i1 is tried again: 503"), "{report:?}");
+            assert!(report.last_error.contains("node m-i1 will be retried: 503"), "{report:?}");
         }
         world.advance(1).await;
     }
-    // 1, 2, 4, 8, 16, 32, 60 s, with up to a quarter of jitter, seen once a second.
-    let pauses: Vec<i32> = told_s.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    // The delays are 1, 2, 4, 8, 16, 32 and 60 s, plus up to 25% jitter, sampled once per second.
+    let pauses: Vec<i32> = notified_s.windows(2).map(|pair| pair[1] - pair[0]).collect();
     for (pause, nominal) in pauses.iter().zip([1, 2, 4, 8, 16, 32]) {
         assert!((nominal..=nominal * 5 / 4 + 1).contains(pause), "{pauses:?}");
     }
@@ -191,20 +187,22 @@ async fn what_was_not_heard_is_told_again_until_the_deadline() {
     assert_eq!(state(&world), ("drained".to_owned(), false, reason.to_owned()));
 }
 
-/// Without it a forced drain would take a node away behind the workload system's back.
 #[tokio::test(flavor = "current_thread")]
-async fn a_forced_drain_is_told_all_the_same() {
+async fn forced_drain_is_still_notified() {
     let world = world("webhook");
     drain(&world, world.now_ms());
     let report = world.reconcile(&mut world.drainer());
     assert_eq!(world.workloads.take_calls(), ["drain m-i1: maintenance"]);
     assert_eq!(state(&world).0, "drained");
-    assert_eq!((report.overtaken, report.failed), (1, 0), "its acceptance comes too late");
+    assert_eq!(
+        (report.overtaken, report.failed),
+        (1, 0),
+        "the acceptance arrives after the drain has finished"
+    );
 }
 
-/// Without it one node whose notice hangs would keep all others from being drained.
 #[tokio::test(flavor = "current_thread")]
-async fn a_notice_that_hangs_holds_up_nobody_else() {
+async fn hung_drain_notification_does_not_block_other_nodes() {
     let world = world("webhook");
     world.running("i2", "a");
     let mut drainer = world.drainer();
@@ -212,7 +210,7 @@ async fn a_notice_that_hangs_holds_up_nobody_else() {
     world.workloads.answer([Answer::Late(Duration::from_secs(20))]);
     drain(&world, 0);
     drain_node(&world, "m-i2", 0);
-    // The clock moves while the pass waits for the first one.
+    // The clock advances while the pass waits for the first node's response.
     let passes = async {
         for _ in 0..25 {
             drainer.reconcile(&leader).await;
@@ -239,13 +237,12 @@ async fn a_notice_that_hangs_holds_up_nobody_else() {
     futures::join!(passes, time);
     assert!(state(&world).1, "the late answer counts");
     let calls = world.workloads.take_calls();
-    let told = calls.iter().filter(|call| call.as_str() == "drain m-i1: maintenance").count();
-    assert_eq!(told, 1, "{calls:?}");
+    let notified = calls.iter().filter(|call| call.as_str() == "drain m-i1: maintenance").count();
+    assert_eq!(notified, 1, "{calls:?}");
 }
 
-/// Without it a leader that is cut off would tell the workload system of what may be undone.
 #[tokio::test(flavor = "current_thread")]
-async fn nobody_is_told_in_doubt() {
+async fn leader_without_confirmed_lease_sends_no_drain_notification() {
     let world = world("webhook");
     drain(&world, 0);
     let mut drainer = world.drainer();
@@ -256,9 +253,8 @@ async fn nobody_is_told_in_doubt() {
     assert_eq!(world.workloads.take_calls(), [""; 0]);
 }
 
-/// Without it a change of leader would leave a drain half told.
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_goes_on() {
+async fn new_leader_resumes_drain_in_progress() {
     let mut world = world("webhook");
     world.workloads.answer([failed()]);
     drain(&world, 0);

@@ -1,37 +1,37 @@
-//! Fleet events as observers are told them.
+//! Converts fleet events into observer notifications.
 
 use navarch_fleet::{EventKind, FleetState};
 use navarch_notify::{HealthTransition, InstanceFailure};
 use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 
-/// The failure of a machine that never registered, as events call it.
+/// The `failure` value in events for an instance whose agent never registered.
 const STALE: &str = "stale";
 
-/// The node that an event happened to.
+/// Returns the ID of the node that is the event's subject, if any.
 pub(crate) fn node_of(event: &FleetEvent) -> Option<&str> {
     event.subject.strip_prefix("node/")
 }
 
-/// When an event happened, in milliseconds since the Unix epoch.
+/// Returns the event's time, in milliseconds since the Unix epoch.
 pub(crate) fn time_ms(event: &FleetEvent) -> u64 {
     event.time.as_ref().map_or(0, to_unix_ms)
 }
 
-/// What an event made of a field; none: it did not change.
+/// Returns the new value of `field`, or `None` if the event did not change it.
 pub(crate) fn after<'a>(event: &'a FleetEvent, field: &str) -> Option<&'a str> {
     let change = event.changes.iter().find(|change| change.field == field)?;
     Some(&change.after)
 }
 
-/// The change of a node's health that an event tells of, if it does: by a report, or by an operator who
-/// cleared a verdict. A node that is lost keeps its health.
+/// Returns the node health change that an event describes, if any. Health changes through a report
+/// or when an operator clears a verdict, but not when a node is lost.
 pub(crate) fn health_transition(
     event: &FleetEvent,
     fleet: &FleetState,
 ) -> Option<HealthTransition> {
     let node_id = node_of(event)?;
     let health = event.changes.iter().find(|change| change.field == "health")?;
-    // A rule that decided before as well is no change; the record has it.
+    // The event omits an unchanged rule, so the rule is then read from the node.
     let same_rule = || fleet.node(node_id).map_or("", |node| &node.health.rule);
     Some(HealthTransition {
         event_index: event.index,
@@ -44,7 +44,7 @@ pub(crate) fn health_transition(
     })
 }
 
-/// The failure of an instance that an event tells of, if it does.
+/// Returns the instance failure that an event describes, if any.
 pub(crate) fn instance_failure(event: &FleetEvent, fleet: &FleetState) -> Option<InstanceFailure> {
     if event.kind != EventKind::InstanceFailed.as_str() {
         return None;
@@ -63,7 +63,7 @@ pub(crate) fn instance_failure(event: &FleetEvent, fleet: &FleetState) -> Option
     })
 }
 
-/// Whether the machine was bought and never registered.
+/// Returns whether the instance was launched but its agent never registered.
 pub(crate) fn is_stale(failure: &InstanceFailure) -> bool {
     failure.failure == STALE
 }
@@ -78,13 +78,12 @@ mod tests {
     use super::*;
     use crate::testing::{TestFleet, pool};
 
-    /// Without it an observer would be told of what is no change of health, or not which rule decided.
     #[tokio::test(flavor = "current_thread")]
-    async fn only_changes_of_health_are_transitions() {
+    async fn only_health_changes_map_to_transitions() {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
         world.report("m-i1", HealthStatus::Unhealthy, HealthStatus::Unknown);
-        // Latched: the verdict changes, the rule stays.
+        // The node stays latched, so the verdict changes but the rule does not.
         world.report("m-i1", HealthStatus::Healthy, HealthStatus::Unknown);
         world.accept(Kind::DeclareLost(DeclareLost {
             node_id: "m-i1".to_owned(),
@@ -92,12 +91,12 @@ mod tests {
             ..DeclareLost::default()
         }));
         let fleet = world.fleet();
-        let told: Vec<HealthTransition> = fleet
+        let transitions: Vec<HealthTransition> = fleet
             .events_since(0, usize::MAX)
             .filter_map(|event| health_transition(event, &fleet))
             .collect();
         let words: Vec<_> =
-            told.iter().map(|one| (one.from.as_str(), one.to.as_str(), one.at_ms)).collect();
+            transitions.iter().map(|one| (one.from.as_str(), one.to.as_str(), one.at_ms)).collect();
         let now_ms = world.now_ms();
         let expected = [("unknown", "unhealthy", now_ms), ("unhealthy", "healthy", now_ms)];
         assert_eq!(words, expected);
@@ -105,9 +104,8 @@ mod tests {
         assert_eq!(failures.filter_map(|event| instance_failure(event, &fleet)).count(), 0);
     }
 
-    /// Without it the same rule at work twice in a row would be told as none.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_rule_that_did_not_change_is_the_records() {
+    async fn transition_reports_rule_even_if_rule_is_unchanged() {
         let world = TestFleet::new(vec![pool("a", 0, 5)]);
         world.running("i1", "a");
         let verdict = |verdict: HealthStatus| {
@@ -124,7 +122,7 @@ mod tests {
         world.accept(verdict(HealthStatus::Unhealthy));
         let fleet = world.fleet();
         let all = fleet.events_since(0, usize::MAX);
-        let told = all.filter_map(|event| health_transition(event, &fleet));
-        assert_eq!(told.map(|one| one.rule).collect::<Vec<_>>(), ["thermal"; 2]);
+        let transitions = all.filter_map(|event| health_transition(event, &fleet));
+        assert_eq!(transitions.map(|one| one.rule).collect::<Vec<_>>(), ["thermal"; 2]);
     }
 }

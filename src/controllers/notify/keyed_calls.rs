@@ -10,8 +10,8 @@ use futures::{
 };
 use navarch_host::{Clock, Instant};
 
-/// The lanes in which a call is under way. Controllers that share them never call in the same lane at the
-/// same time, so that what the one tells of a node cannot overtake what the other does.
+/// The keys that have a call in flight. Controllers that share this set never call concurrently for
+/// the same key, so their notifications about a node stay in order.
 pub(crate) struct BusyKeys<L>(Arc<Mutex<BTreeSet<L>>>);
 
 impl<L> Default for BusyKeys<L> {
@@ -32,8 +32,8 @@ impl<L> BusyKeys<L> {
     }
 }
 
-/// Calls under way to whoever is told something, one a lane. They outlive the pass that began them, so that
-/// one which hangs holds up no other lane; they die with their controller's session.
+/// In-flight notification calls, at most one per key. Calls outlive the pass that started them, so
+/// a hung call does not block other keys. They are cancelled when the session closes.
 pub(crate) struct KeyedCalls<L, T> {
     under_way: FuturesUnordered<BoxFuture<'static, (L, T)>>,
     busy_keys: BusyKeys<L>,
@@ -44,33 +44,34 @@ impl<L: Ord + Clone + Send + 'static, T: Send + 'static> KeyedCalls<L, T> {
         Self { under_way: FuturesUnordered::new(), busy_keys }
     }
 
-    /// Whether a call is under way in the lane.
-    pub(crate) fn is_busy(&self, lane: &L) -> bool {
-        self.busy_keys.lock().contains(lane)
+    /// Returns whether a call is in flight for `key`.
+    pub(crate) fn is_busy(&self, key: &L) -> bool {
+        self.busy_keys.lock().contains(key)
     }
 
-    /// How many calls of these are under way.
+    /// Returns the number of this controller's in-flight calls.
     pub(crate) fn count(&self) -> usize {
         self.under_way.len()
     }
 
-    /// Begins a call in a lane; false: there is one under way.
-    pub(crate) fn begin<F>(&mut self, lane: L, call: F) -> bool
+    /// Starts a call for `key`. Returns false if one is already in flight.
+    pub(crate) fn begin<F>(&mut self, key: L, call: F) -> bool
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let free = self.busy_keys.lock().insert(lane.clone());
+        let free = self.busy_keys.lock().insert(key.clone());
         if free {
-            self.under_way.push(call.map(|answer| (lane, answer)).boxed());
+            self.under_way.push(call.map(|answer| (key, answer)).boxed());
         }
         free
     }
 
-    /// The next answer; none if nothing is under way, or nothing was answered by `until`.
+    /// Waits for the next call to finish. Returns `None` if no call is in flight or none finishes
+    /// by `until`.
     pub(crate) async fn next(&mut self, clock: &Clock, until: Instant) -> Option<(L, T)> {
         let answered = clock.timeout_at(until, self.under_way.next()).await;
-        let (lane, answer) = answered.ok().flatten()?;
-        self.busy_keys.lock().remove(&lane);
-        Some((lane, answer))
+        let (key, answer) = answered.ok().flatten()?;
+        self.busy_keys.lock().remove(&key);
+        Some((key, answer))
     }
 }

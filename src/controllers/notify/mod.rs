@@ -1,18 +1,18 @@
-//! What the workload system and observers are told.
+//! Notifications to the workload system, observers and alert webhooks.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `notifiers` | `Notifiers`: whom the configuration has told |
-//! | `keyed_calls` | `KeyedCalls`: one call a key at a time |
-//! | `event_mapping` | what the journal's events mean to observers |
-//! | `observer_queue` | `ObserverQueue`: the journal as one observer is told it |
-//! | `observer_dispatcher` | controller: observers are told of changes of health and of failed instances |
-//! | `alert_rules` | what wants a person |
-//! | `alerts` | controller: that is noted, and when it is over |
-//! | `alert_sender` | controller: whoever the configuration names is told |
-//! | `cordon_notifier` | controller: the workload system is told of cordons and uncordons |
-//! | `drainer` | controller: the workload system is told of a drain, and the drain ends |
-//! | `drain_backoff` | `DrainBackoff`: nodes whose drain the workload system refused |
+//! | `notifiers` | `Notifiers`: the configured notification targets |
+//! | `keyed_calls` | `KeyedCalls`: at most one in-flight call per key |
+//! | `event_mapping` | converts fleet events into observer notifications |
+//! | `observer_queue` | `ObserverQueue`: one observer's pending notifications |
+//! | `observer_dispatcher` | the controller that reports health changes and failed instances to observers |
+//! | `alert_rules` | the conditions that raise alerts |
+//! | `alerts` | the controller that records firing and resolved alerts |
+//! | `alert_sender` | the controller that sends alerts to the configured webhook |
+//! | `cordon_notifier` | the controller that reports cordons and uncordons to the workload system |
+//! | `drainer` | the controller that reports drains to the workload system and completes them |
+//! | `drain_backoff` | `DrainBackoff`: delays new drains of nodes whose drain was refused |
 
 pub(super) mod alert_rules;
 pub(super) mod alert_sender;

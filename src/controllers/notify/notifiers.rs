@@ -3,60 +3,63 @@ use std::sync::{Arc, Mutex, PoisonError};
 use navarch_fleet::{FleetState, PoolName};
 use navarch_host::Clock;
 use navarch_notify::{
-    Channels, Environment, NodeHealthObserver, Notifier, NotifyError, is_scheduler, scheduler,
-    tells_workloads,
+    Environment, NodeHealthObserver, NotificationTargets, Notifier, NotifyError,
+    has_workload_system, is_scheduler, scheduler,
 };
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{Scheduler, SchedulerError};
 
-/// Makes those whom a configuration has told, or says why that cannot be.
-pub type BuildChannels = Box<dyn Fn(&NotifierSpec) -> Result<Channels, NotifyError> + Send + Sync>;
+/// Builds the notification targets for a notifier configuration.
+pub type NotifierFactory =
+    Box<dyn Fn(&NotifierSpec) -> Result<NotificationTargets, NotifyError> + Send + Sync>;
 
-/// Makes the scheduler that a configuration names, or says why that cannot be.
+/// Builds the scheduler client for a notifier configuration.
 pub type BuildScheduler =
     Box<dyn Fn(&NotifierSpec) -> Result<Arc<dyn Scheduler>, SchedulerError> + Send + Sync>;
 
-/// What was built, by the part of the configuration that it was built from.
+/// A cache of built clients, keyed by their configuration.
 type Built<T> = Mutex<Vec<(NotifierSpec, T)>>;
 
-/// Whom the fleet's configuration has told of nodes: built once, and again when its part of the
-/// configuration changes.
+/// The configured notification targets and scheduler clients. Each is built on first use and
+/// rebuilt when its configuration changes.
 pub struct Notifiers {
-    build: BuildChannels,
+    build: NotifierFactory,
     build_scheduler: BuildScheduler,
-    built: Built<Channels>,
+    built: Built<NotificationTargets>,
     schedulers: Built<Arc<dyn Scheduler>>,
 }
 
 impl Notifiers {
-    /// Built as the configuration says; headers are filled in from `environment`, and `own` is the notifier of the
-    /// program that this replica is part of.
-    pub fn new(clock: Clock, environment: Environment, own: Option<Arc<dyn Notifier>>) -> Self {
+    /// Creates notifiers that are built from the configuration. `environment` supplies header
+    /// values, and `custom` is the embedding application's notifier, if any.
+    pub fn new(clock: Clock, environment: Environment, custom: Option<Arc<dyn Notifier>>) -> Self {
         let (its_clock, its_environment) = (clock.clone(), Arc::clone(&environment));
-        let build: BuildChannels =
-            Box::new(move |spec| Channels::build(spec, &clock, &environment, own.as_ref()));
+        let build: NotifierFactory = Box::new(move |spec| {
+            NotificationTargets::build(spec, &clock, &environment, custom.as_ref())
+        });
         let schedulers: BuildScheduler =
             Box::new(move |spec| scheduler(spec, &its_clock, &its_environment));
         Self::built_by(build).with_schedulers(schedulers)
     }
 
-    /// Built by `build`.
-    pub fn built_by(build: BuildChannels) -> Self {
+    /// Creates notifiers that are built by `build`, without scheduler support.
+    pub fn built_by(build: NotifierFactory) -> Self {
         let no_scheduler: BuildScheduler = Box::new(|spec| {
-            let message = format!("this program speaks to no scheduler of type {}", spec.r#type);
+            let message =
+                format!("this binary does not support schedulers of type {}", spec.r#type);
             Err(SchedulerError::Refused(message))
         });
         let (built, schedulers) = (Mutex::default(), Mutex::default());
         Self { build, build_scheduler: no_scheduler, built, schedulers }
     }
 
-    /// The same with schedulers that `build` makes.
+    /// Sets the factory for scheduler clients.
     #[doc(hidden)]
     pub fn with_schedulers(self, build: BuildScheduler) -> Self {
         Self { build_scheduler: build, ..self }
     }
 
-    /// The workload system of a pool, or why it cannot be told.
+    /// Returns the notifier for a pool's workload system.
     pub(crate) fn notifier(
         &self,
         fleet: &FleetState,
@@ -66,7 +69,7 @@ impl Notifiers {
         channels.map(|channels| channels.notifier)
     }
 
-    /// Who the configuration has told of nodes' health, if anybody.
+    /// Returns the configured observer of node health, if any.
     pub(crate) fn health(
         &self,
         fleet: &FleetState,
@@ -75,7 +78,7 @@ impl Notifiers {
         channels.map(|channels| channels.health)
     }
 
-    /// The scheduler that `spec` names.
+    /// Returns the client for the scheduler that `spec` configures.
     pub(crate) fn scheduler(
         &self,
         fleet: &FleetState,
@@ -84,7 +87,7 @@ impl Notifiers {
         built(&self.schedulers, (fleet, spec), &self.build_scheduler)
     }
 
-    /// Has the next call build the scheduler again, from its files as they are then.
+    /// Drops the cached scheduler client, so that the next call rebuilds it and rereads its files.
     pub(crate) fn forget_scheduler(&self, spec: &NotifierSpec) {
         self.schedulers
             .lock()
@@ -96,15 +99,16 @@ impl Notifiers {
         &self,
         fleet: &FleetState,
         spec: Option<&NotifierSpec>,
-    ) -> Result<Channels, NotifyError> {
-        match spec.filter(|spec| is_told(spec)) {
+    ) -> Result<NotificationTargets, NotifyError> {
+        match spec.filter(|spec| receives_notifications(spec)) {
             Some(spec) => built(&self.built, (fleet, spec), &self.build),
-            None => Ok(Channels::noop()),
+            None => Ok(NotificationTargets::noop()),
         }
     }
 }
 
-/// What was built for `spec`, or is now. What the configuration no longer names is forgotten.
+/// Returns the cached client for `spec`, building it if needed. Building also evicts clients that
+/// are no longer configured.
 fn built<T: Clone, E>(
     built: &Built<T>,
     (fleet, spec): (&FleetState, &NotifierSpec),
@@ -120,14 +124,14 @@ fn built<T: Clone, E>(
     Ok(new)
 }
 
-/// All that the configuration names, those of pools as often as they are named.
+/// Returns the fleet-wide notifier configuration and that of each pool, including duplicates.
 fn notifiers(fleet: &FleetState) -> impl Iterator<Item = &NotifierSpec> {
     let pools = fleet.spec().map_or(&[][..], |spec| &spec.pools);
-    let own = pools.iter().filter_map(|pool| pool.notifier.as_ref());
-    fleet.settings().notifier.iter().chain(own)
+    let custom = pools.iter().filter_map(|pool| pool.notifier.as_ref());
+    fleet.settings().notifier.iter().chain(custom)
 }
 
-/// The schedulers that the configuration names, each once.
+/// Returns the distinct scheduler configurations.
 pub(crate) fn schedulers(fleet: &FleetState) -> Vec<&NotifierSpec> {
     let mut all: Vec<&NotifierSpec> = Vec::new();
     for spec in notifiers(fleet).filter(|spec| is_scheduler(spec)) {
@@ -138,28 +142,28 @@ pub(crate) fn schedulers(fleet: &FleetState) -> Vec<&NotifierSpec> {
     all
 }
 
-/// Who learns what becomes of a node's work.
+/// How a pool is integrated with a workload system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Workloads {
-    /// Nobody: there is nothing to wait for.
-    Nobody,
-    /// A workload system that is told, and asked whether a node is drained.
-    Told,
-    /// A scheduler whose nodes and work are looked at.
+    /// No workload system is configured, so drains do not wait.
+    Unconfigured,
+    /// The workload system receives notifications and is polled for drain status.
+    Notified,
+    /// A scheduler integration syncs node state and reads running work.
     Scheduler,
 }
 
 impl Workloads {
-    /// Of the machines of a pool, and of those of none.
+    /// Returns the integration for the nodes of `pool`, or for nodes without a pool.
     pub(crate) fn of(fleet: &FleetState, pool: Option<&PoolName>) -> Self {
         match fleet.notifier_of(pool) {
             Some(spec) if is_scheduler(spec) => Self::Scheduler,
-            Some(spec) if is_told(spec) => Self::Told,
-            Some(_) | None => Self::Nobody,
+            Some(spec) if receives_notifications(spec) => Self::Notified,
+            Some(_) | None => Self::Unconfigured,
         }
     }
 }
 
-fn is_told(spec: &NotifierSpec) -> bool {
-    tells_workloads(Some(spec)) && !is_scheduler(spec)
+fn receives_notifications(spec: &NotifierSpec) -> bool {
+    has_workload_system(Some(spec)) && !is_scheduler(spec)
 }

@@ -11,66 +11,68 @@ use crate::{
     Notifiers,
     notify::{
         keyed_calls::{BusyKeys, KeyedCalls},
-        observer_queue::{Change, Listener, ObserverQueue},
+        observer_queue::{Change, ObserverKind, ObserverQueue},
     },
     periods::{BUSY_PERIOD, IDLE_PERIOD},
 };
 
 const NAME: &str = "observation";
-/// How long one pass waits for answers; later ones are taken up by the next pass.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Events that concern no observer are recorded as observed once there are so many, so that they are not read
-/// again and again.
+/// How long one pass waits for responses. The next pass handles later ones.
+const PASS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Number of irrelevant events after which the delivery cursor is saved anyway, so that they are
+/// not scanned again.
 const RECORD_EVERY: u64 = 1_000;
 
-/// Tells observers what the journal has for them, and records how far it has come, so that the next leader
-/// goes on from there. Without observers it records nothing.
+/// The controller that delivers fleet events to observers. It saves the delivery cursor in the log
+/// so that the next leader can resume from there. Without observers it writes nothing.
 pub(crate) struct ObserverDispatcher {
     observers: Observers,
     notifiers: Arc<Notifiers>,
-    /// One an observer, and the webhook's after them.
-    feeds: Vec<ObserverQueue>,
-    /// By the number of the feed and its lane.
+    /// One queue per observer, followed by the webhook's queue.
+    queues: Vec<ObserverQueue>,
+    /// In-flight calls, keyed by queue index and ordering key.
     calls: KeyedCalls<(usize, String), (u64, Result<(), NotifyError>)>,
-    /// The lanes of each feed in which a call is under way.
+    /// The queue index and ordering key of each in-flight call.
     busy: Vec<(usize, String)>,
 }
 
 impl ObserverDispatcher {
     pub(crate) fn new(observers: Observers, notifiers: Arc<Notifiers>) -> Self {
         let calls = KeyedCalls::new(BusyKeys::default());
-        Self { observers, notifiers, feeds: Vec::new(), calls, busy: Vec::new() }
+        Self { observers, notifiers, queues: Vec::new(), calls, busy: Vec::new() }
     }
 
-    /// Brings the feeds in line with who is there to be told.
+    /// Creates or removes queues to match the configured observers.
     fn open(&mut self, fleet: &FleetState, report: &mut Report) {
         let Observers { health, instances } = &self.observers;
-        let own = health.len() + instances.len();
-        if self.feeds.is_empty() && own > 0 {
-            let told = beginning(fleet);
-            let health = health.iter().cloned().map(Listener::Health);
-            let all = health.chain(instances.iter().cloned().map(Listener::Instances));
-            self.feeds = all.map(|listener| ObserverQueue::after(told, listener)).collect();
+        let callback_count = health.len() + instances.len();
+        if self.queues.is_empty() && callback_count > 0 {
+            let delivered = beginning(fleet);
+            let health = health.iter().cloned().map(ObserverKind::Health);
+            let all = health.chain(instances.iter().cloned().map(ObserverKind::Instances));
+            self.queues = all.map(|observer| ObserverQueue::after(delivered, observer)).collect();
         }
         match self.notifiers.health(fleet) {
-            Ok(None) => self.feeds.truncate(own),
-            Ok(Some(webhook)) => match self.feeds.get_mut(own) {
-                Some(feed) => feed.listener = Listener::Webhook(webhook),
+            Ok(None) => self.queues.truncate(callback_count),
+            Ok(Some(webhook)) => match self.queues.get_mut(callback_count) {
+                Some(queue) => queue.observer = ObserverKind::Webhook(webhook),
                 None => {
-                    let feed = ObserverQueue::after(beginning(fleet), Listener::Webhook(webhook));
-                    self.feeds.push(feed);
+                    let queue =
+                        ObserverQueue::after(beginning(fleet), ObserverKind::Webhook(webhook));
+                    self.queues.push(queue);
                 }
             },
-            Err(error) => report.fail(format!("nobody can be told of nodes' health: {error}")),
+            Err(error) => report.fail(format!("cannot build the node health webhook: {error}")),
         }
     }
 
     fn read(&mut self, fleet: &FleetState, report: &mut Report) {
-        for feed in &mut self.feeds {
-            let missed = feed.read(fleet);
+        for queue in &mut self.queues {
+            let missed = queue.read(fleet);
             if missed > 0 {
                 report.fail(format!(
-                    "{missed} events left the journal before an observer was told of them"
+                    "{missed} events were dropped from the event log before delivery to an \
+                     observer"
                 ));
             }
         }
@@ -78,12 +80,12 @@ impl ObserverDispatcher {
 
     fn begin(&mut self, leader: &LeaderSession) {
         let clock = leader.store().clock();
-        for (number, feed) in self.feeds.iter().enumerate() {
-            let busy = self.busy.iter().filter(|(feed, _)| *feed == number);
+        for (number, queue) in self.queues.iter().enumerate() {
+            let busy = self.busy.iter().filter(|(queue, _)| *queue == number);
             let busy = busy.map(|(_, lane)| lane.as_str()).collect();
-            let due = feed.due(&busy, clock.now());
+            let due = queue.due(&busy, clock.now());
             for (lane, index, change) in due {
-                let call = tell(leader.clone(), feed.listener.clone(), change);
+                let call = deliver(leader.clone(), queue.observer.clone(), change);
                 let lane = (number, lane);
                 if self.calls.begin(lane.clone(), async move { (index, call.await) }) {
                     self.busy.push(lane);
@@ -95,35 +97,37 @@ impl ObserverDispatcher {
     fn conclude(
         &mut self,
         lane: &(usize, String),
-        (index, told): (u64, Result<(), NotifyError>),
+        (index, result): (u64, Result<(), NotifyError>),
         now: Instant,
         report: &mut Report,
     ) {
         self.busy.retain(|other| other != lane);
-        // The feed may have gone with its webhook.
-        let Some(feed) = self.feeds.get_mut(lane.0) else { return };
-        match feed.conclude(index, told, now) {
+        // The queue no longer exists if its webhook was removed from the configuration.
+        let Some(queue) = self.queues.get_mut(lane.0) else { return };
+        match queue.conclude(index, result, now) {
             Ok(()) => report.steps += 1,
             Err(problem) => report.fail(problem),
         }
     }
 
-    /// Records how far all observers have been told. The first position is recorded at once: the next leader
-    /// could not know it.
-    async fn record(&mut self, leader: &LeaderSession, told_some: bool, report: &mut Report) {
+    /// Saves the index up to which all observers have been notified. The initial position is saved
+    /// immediately, because the next leader could not derive it.
+    async fn record(&mut self, leader: &LeaderSession, any_delivered: bool, report: &mut Report) {
         let fleet = leader.view().fleet;
         let observed = fleet.observed_event_index();
-        let Some(told) = self.feeds.iter().map(ObserverQueue::told).min() else { return };
-        let far = told >= observed.saturating_add(RECORD_EVERY);
-        if told > observed && (told_some || observed == 0 || far) {
-            let record = RecordObserved { event_index: told };
-            let _ = leader.carry_out([Kind::RecordObserved(record)], report).await;
+        let Some(delivered) = self.queues.iter().map(ObserverQueue::delivered).min() else {
+            return;
+        };
+        let far = delivered >= observed.saturating_add(RECORD_EVERY);
+        if delivered > observed && (any_delivered || observed == 0 || far) {
+            let record = RecordObserved { event_index: delivered };
+            let _ = leader.apply_steps([Kind::RecordObserved(record)], report).await;
         }
     }
 }
 
-/// Up to where observers were told. The first ones of a fleet begin with what comes after the present session
-/// and configuration.
+/// Returns the event index after which delivery starts: the saved cursor, or else the latest
+/// session or configuration event.
 fn beginning(fleet: &FleetState) -> u64 {
     let observed = fleet.observed_event_index();
     if observed > 0 {
@@ -135,13 +139,13 @@ fn beginning(fleet: &FleetState) -> u64 {
     last.map_or(0, |event| event.index)
 }
 
-async fn tell(
+async fn deliver(
     leader: LeaderSession,
-    listener: Listener,
+    observer: ObserverKind,
     change: Arc<Change>,
 ) -> Result<(), NotifyError> {
-    leader.check_lease().map_err(|doubt| NotifyError::Failed(doubt.to_string()))?;
-    listener.tell(change, leader.store().clock().clone()).await
+    leader.check_lease().map_err(|error| NotifyError::Failed(error.to_string()))?;
+    observer.deliver(change, leader.store().clock().clone()).await
 }
 
 #[async_trait]
@@ -151,7 +155,7 @@ impl Controller for ObserverDispatcher {
     }
 
     fn period(&self, _: &FleetState, _: u64) -> Duration {
-        if self.feeds.iter().any(ObserverQueue::waits) { BUSY_PERIOD } else { IDLE_PERIOD }
+        if self.queues.iter().any(ObserverQueue::waits) { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
     fn wakes_on(&self) -> &'static [&'static str] {
@@ -166,20 +170,20 @@ impl Controller for ObserverDispatcher {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         self.open(&fleet, &mut report);
         if fleet.observed_event_index() == 0 {
             self.record(leader, false, &mut report).await;
         }
         self.read(&fleet, &mut report);
         self.begin(leader);
-        let mut told_some = false;
+        let mut any_delivered = false;
         while let Some((lane, answer)) = self.calls.next(&clock, until).await {
-            told_some = true;
+            any_delivered = true;
             self.conclude(&lane, answer, clock.now(), &mut report);
             self.begin(leader);
         }
-        self.record(leader, told_some, &mut report).await;
+        self.record(leader, any_delivered, &mut report).await;
         report
     }
 }

@@ -16,33 +16,33 @@ const HEALTHY: HealthStatus = HealthStatus::Healthy;
 const UNHEALTHY: HealthStatus = HealthStatus::Unhealthy;
 const UNKNOWN: HealthStatus = HealthStatus::Unknown;
 
-/// Keeps what it was told; fails where a test says so.
+/// An observer that records its notifications and returns scripted failures.
 #[derive(Default)]
-struct Diary {
-    told: Mutex<Vec<(u64, String)>>,
+struct RecordingObserver {
+    received: Mutex<Vec<(u64, String)>>,
     failures: Mutex<Vec<NotifyError>>,
     panics: bool,
 }
 
-impl Diary {
+impl RecordingObserver {
     fn write(&self, index: u64, text: String) -> Result<(), NotifyError> {
         assert!(!self.panics, "a bug");
-        self.told.lock().unwrap().push((index, text));
+        self.received.lock().unwrap().push((index, text));
         self.failures.lock().unwrap().pop().map_or(Ok(()), Err)
     }
 
-    /// What was told since the last time.
+    /// Returns the notifications received since the last call.
     fn take(&self) -> Vec<String> {
         self.take_with_indexes().into_iter().map(|(_, text)| text).collect()
     }
 
     fn take_with_indexes(&self) -> Vec<(u64, String)> {
-        std::mem::take(&mut *self.told.lock().unwrap())
+        std::mem::take(&mut *self.received.lock().unwrap())
     }
 }
 
 #[async_trait]
-impl NodeHealthObserver for Diary {
+impl NodeHealthObserver for RecordingObserver {
     async fn on_health_transition(&self, one: &HealthTransition) -> Result<(), NotifyError> {
         let HealthTransition { event_index, node_id, from, to, reason, .. } = one;
         self.write(*event_index, format!("{node_id} {from} {to} {reason}").trim().to_owned())
@@ -50,7 +50,7 @@ impl NodeHealthObserver for Diary {
 }
 
 #[async_trait]
-impl InstanceObserver for Diary {
+impl InstanceObserver for RecordingObserver {
     async fn on_stale_instance(&self, one: &InstanceFailure) -> Result<(), NotifyError> {
         let text = format!("stale {} {} {}", one.instance_id, one.pool, one.provider_ref);
         self.write(one.event_index, text)
@@ -69,10 +69,12 @@ fn world() -> TestFleet {
     world
 }
 
-/// A fresh session's controller that tells `diary`.
-fn of(world: &TestFleet, diary: &Arc<Diary>) -> ObserverDispatcher {
-    let observers =
-        Observers { health: vec![Arc::clone(diary) as _], instances: vec![Arc::clone(diary) as _] };
+/// Returns a new dispatcher that notifies `recorder`.
+fn of(world: &TestFleet, recorder: &Arc<RecordingObserver>) -> ObserverDispatcher {
+    let observers = Observers {
+        health: vec![Arc::clone(recorder) as _],
+        instances: vec![Arc::clone(recorder) as _],
+    };
     ObserverDispatcher::new(observers, Arc::clone(&world.notifiers))
 }
 
@@ -108,124 +110,119 @@ fn fail(world: &TestFleet, id: &str, kind: FailureKind) {
     }));
 }
 
-/// Without it an observer would miss a node that breaks, or be told of the same break twice.
 #[tokio::test(flavor = "current_thread")]
-async fn every_transition_is_told_once() {
-    let (world, diary) = (world(), Arc::<Diary>::default());
-    let mut observation = of(&world, &diary);
-    world.reconcile(&mut observation);
-    assert_eq!(diary.take(), [""; 0]);
+async fn each_health_transition_is_delivered_once() {
+    let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
+    let mut dispatcher = of(&world, &recorder);
+    world.reconcile(&mut dispatcher);
+    assert_eq!(recorder.take(), [""; 0]);
     world.report("m-i1", HEALTHY, UNKNOWN);
     sick(&world, "m-i2");
     sick(&world, "m-i2");
     uncordon(&world, "m-i2");
-    world.reconcile(&mut observation);
+    world.reconcile(&mut dispatcher);
     let expected = ["m-i1 unknown healthy", "m-i2 unknown unhealthy", "m-i2 unhealthy unknown"];
-    assert_eq!(diary.take(), expected);
-    world.reconcile(&mut observation);
-    assert_eq!(diary.take(), [""; 0]);
+    assert_eq!(recorder.take(), expected);
+    world.reconcile(&mut dispatcher);
+    assert_eq!(recorder.take(), [""; 0]);
     assert_eq!(world.fleet().observed_event_index(), world.fleet().last_event_index());
 }
 
-/// Without it an observer could not tell a machine that never came up from one that broke.
 #[tokio::test(flavor = "current_thread")]
-async fn failed_instances_are_told_by_their_kind() {
-    let (world, diary) = (world(), Arc::<Diary>::default());
-    let mut observation = of(&world, &diary);
-    world.bought("i3", "a");
+async fn stale_and_failed_instances_use_separate_callbacks() {
+    let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
+    let mut dispatcher = of(&world, &recorder);
+    world.launched("i3", "a");
     world.order("i4", "a");
     fail(&world, "i3", FailureKind::Stale);
     fail(&world, "i4", FailureKind::Capacity);
-    world.reconcile(&mut observation);
-    assert_eq!(diary.take(), ["stale i3 a m-i3", "failed i4 capacity so"]);
+    world.reconcile(&mut dispatcher);
+    assert_eq!(recorder.take(), ["stale i3 a m-i3", "failed i4 capacity so"]);
 }
 
-/// Without it a change of leader would swallow what its predecessor had not told, or repeat all of it.
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_goes_on_where_the_last_one_was() {
-    let (mut world, diary) = (world(), Arc::<Diary>::default());
-    // The first session tells nothing; the second one knows from where on.
-    world.reconcile(&mut of(&world, &diary));
+async fn new_leader_resumes_delivery_from_saved_cursor() {
+    let (mut world, recorder) = (world(), Arc::<RecordingObserver>::default());
+    // The first session delivers nothing, but saves the cursor that the second one starts from.
+    world.reconcile(&mut of(&world, &recorder));
     world.report("m-i1", HEALTHY, UNKNOWN);
     world.new_session();
-    world.reconcile(&mut of(&world, &diary));
-    assert_eq!(diary.take(), ["m-i1 unknown healthy"]);
+    world.reconcile(&mut of(&world, &recorder));
+    assert_eq!(recorder.take(), ["m-i1 unknown healthy"]);
     world.new_session();
     sick(&world, "m-i1");
-    let mut observation = of(&world, &diary);
-    world.reconcile(&mut observation);
-    assert_eq!(diary.take(), ["m-i1 healthy unhealthy"]);
-    // A leader that tells and dies before it can record that: the same index comes again.
+    let mut dispatcher = of(&world, &recorder);
+    world.reconcile(&mut dispatcher);
+    assert_eq!(recorder.take(), ["m-i1 healthy unhealthy"]);
+    // If a leader delivers an event but cannot save the cursor, the next leader redelivers it with
+    // the same index.
     sick(&world, "m-i2");
     world.group.group.fault([navarch_store::LocalFault::Refuse]);
-    world.reconcile(&mut observation);
-    let first = diary.take_with_indexes();
+    world.reconcile(&mut dispatcher);
+    let first = recorder.take_with_indexes();
     world.new_session();
-    world.reconcile(&mut of(&world, &diary));
-    assert_eq!(first, diary.take_with_indexes());
+    world.reconcile(&mut of(&world, &recorder));
+    assert_eq!(first, recorder.take_with_indexes());
     assert_eq!(first.len(), 1);
 }
 
-/// Without it an observer that fails for a moment would lose a transition, or lose their order.
 #[tokio::test(flavor = "current_thread")]
-async fn a_failed_call_comes_again_and_holds_its_place() {
-    let (world, diary) = (world(), Arc::<Diary>::default());
-    let mut observation = of(&world, &diary);
-    diary.failures.lock().unwrap().push(NotifyError::Failed("busy".to_owned()));
+async fn failed_delivery_is_retried_and_keeps_event_order() {
+    let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
+    let mut dispatcher = of(&world, &recorder);
+    recorder.failures.lock().unwrap().push(NotifyError::Failed("busy".to_owned()));
     sick(&world, "m-i1");
     sick(&world, "m-i2");
-    let report = world.reconcile(&mut observation);
-    assert!(report.last_error.ends_with("is told an observer again: busy"), "{report:?}");
-    assert_eq!(diary.take(), ["m-i1 unknown unhealthy"]);
+    let report = world.reconcile(&mut dispatcher);
+    assert!(report.last_error.ends_with("to an observer will be retried: busy"), "{report:?}");
+    assert_eq!(recorder.take(), ["m-i1 unknown unhealthy"]);
     let observed = world.fleet().observed_event_index();
-    world.reconcile(&mut observation);
-    assert_eq!(diary.take(), [""; 0], "not before its time");
+    world.reconcile(&mut dispatcher);
+    assert_eq!(recorder.take(), [""; 0], "the retry is not due yet");
     world.advance(2).await;
-    world.reconcile(&mut observation);
-    assert_eq!(diary.take(), ["m-i1 unknown unhealthy", "m-i2 unknown unhealthy"]);
+    world.reconcile(&mut dispatcher);
+    assert_eq!(recorder.take(), ["m-i1 unknown unhealthy", "m-i2 unknown unhealthy"]);
     assert!(world.fleet().observed_event_index() > observed);
 }
 
-/// Without it an observer's bug would end all that is told, and the leader's work with it.
 #[tokio::test(flavor = "current_thread")]
-async fn a_panic_passes_its_event_over_and_harms_no_other_observer() {
-    let (world, diary) = (world(), Arc::<Diary>::default());
-    let broken = Arc::new(Diary { panics: true, ..Diary::default() });
+async fn observer_panic_skips_event_without_affecting_other_observers() {
+    let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
+    let broken = Arc::new(RecordingObserver { panics: true, ..RecordingObserver::default() });
     let observers =
-        Observers { health: vec![broken, Arc::clone(&diary) as _], ..Observers::default() };
-    let mut observation = ObserverDispatcher::new(observers, Arc::clone(&world.notifiers));
+        Observers { health: vec![broken, Arc::clone(&recorder) as _], ..Observers::default() };
+    let mut dispatcher = ObserverDispatcher::new(observers, Arc::clone(&world.notifiers));
     sick(&world, "m-i1");
-    let report = world.reconcile(&mut observation);
+    let report = world.reconcile(&mut dispatcher);
     assert!(report.last_error.contains("the observer panicked"), "{report:?}");
-    assert_eq!(diary.take(), ["m-i1 unknown unhealthy"]);
+    assert_eq!(recorder.take(), ["m-i1 unknown unhealthy"]);
     assert_eq!(world.fleet().observed_event_index(), world.fleet().last_event_index());
 }
 
-/// Without it a fleet that nobody observes would write to its log, which replicas of an older build cannot read.
+/// Replicas of older builds cannot read the cursor entry, so it is written only when needed.
 #[tokio::test(flavor = "current_thread")]
-async fn without_observers_nothing_is_recorded() {
+async fn cursor_is_not_saved_without_observers() {
     let world = world();
-    let mut observation =
+    let mut dispatcher =
         ObserverDispatcher::new(Observers::default(), Arc::clone(&world.notifiers));
     sick(&world, "m-i1");
-    assert_eq!(world.reconcile(&mut observation), Report::default());
+    assert_eq!(world.reconcile(&mut dispatcher), Report::default());
     assert_eq!(world.fleet().observed_event_index(), 0);
 }
 
-/// Without it a webhook would get an hour's history as news, or miss what comes next.
 #[tokio::test(flavor = "current_thread")]
-async fn a_webhook_is_told_from_its_configuration_on() {
+async fn webhook_receives_only_events_after_it_was_configured() {
     let mut world = world();
-    let mut observation =
+    let mut dispatcher =
         ObserverDispatcher::new(Observers::default(), Arc::clone(&world.notifiers));
     sick(&world, "m-i1");
-    world.reconcile(&mut observation);
+    world.reconcile(&mut dispatcher);
     with_webhook(&world);
     sick(&world, "m-i2");
-    world.reconcile(&mut observation);
-    let told = world.workloads.take_calls();
+    world.reconcile(&mut dispatcher);
+    let received = world.workloads.take_calls();
     let index = world.fleet().last_event_index();
-    assert_eq!(told, [format!("health {index} m-i2 unknown unhealthy")]);
+    assert_eq!(received, [format!("health {index} m-i2 unknown unhealthy")]);
     world.new_session();
     uncordon(&world, "m-i1");
     let mut next = ObserverDispatcher::new(Observers::default(), Arc::clone(&world.notifiers));
@@ -234,12 +231,11 @@ async fn a_webhook_is_told_from_its_configuration_on() {
     assert_eq!(world.workloads.take_calls(), [format!("health {index} m-i1 unhealthy unknown")]);
 }
 
-/// Without it one node whose notice fails or hangs would keep the webhook from hearing of any other.
 #[tokio::test(flavor = "current_thread")]
-async fn a_webhook_hears_of_each_node_in_order_and_of_others_meanwhile() {
+async fn webhook_deliveries_are_ordered_per_node_and_independent_across_nodes() {
     let world = world();
     with_webhook(&world);
-    let mut observation =
+    let mut dispatcher =
         ObserverDispatcher::new(Observers::default(), Arc::clone(&world.notifiers));
     world.workloads.answer([failed()]);
     sick(&world, "m-i1");
@@ -249,24 +245,26 @@ async fn a_webhook_hears_of_each_node_in_order_and_of_others_meanwhile() {
         let word = |call: &String| call.splitn(3, ' ').last().unwrap().to_owned();
         calls.iter().map(word).collect()
     };
-    world.reconcile(&mut observation);
+    world.reconcile(&mut dispatcher);
     let calls = words(world.workloads.take_calls());
     assert_eq!(calls, ["m-i1 unknown unhealthy", "m-i2 unknown unhealthy"]);
     let observed = world.fleet().observed_event_index();
-    assert!(observed < world.fleet().last_event_index(), "the first one is not told yet");
+    assert!(
+        observed < world.fleet().last_event_index(),
+        "the first event has not been delivered yet"
+    );
     world.advance(2).await;
-    // A refusal is final.
+    // A refused delivery is not retried.
     world.workloads.answer([refused()]);
-    let report = world.reconcile(&mut observation);
-    assert!(report.last_error.contains("is passed over by an observer: refused: 403"));
+    let report = world.reconcile(&mut dispatcher);
+    assert!(report.last_error.contains("was skipped for an observer: refused: 403"));
     let calls = words(world.workloads.take_calls());
     assert_eq!(calls, ["m-i1 unknown unhealthy", "m-i1 unhealthy unknown"]);
     assert_eq!(world.fleet().observed_event_index(), world.fleet().last_event_index());
 }
 
-/// Without it a library's observer that never returns would end all that is told.
 #[tokio::test(flavor = "current_thread")]
-async fn an_observer_that_hangs_is_told_again() {
+async fn hung_observer_call_times_out_after_30_seconds() {
     struct Hangs;
     #[async_trait]
     impl NodeHealthObserver for Hangs {
@@ -276,12 +274,12 @@ async fn an_observer_that_hangs_is_told_again() {
     }
     let world = world();
     let observers = Observers { health: vec![Arc::new(Hangs)], ..Observers::default() };
-    let mut observation = ObserverDispatcher::new(observers, Arc::clone(&world.notifiers));
+    let mut dispatcher = ObserverDispatcher::new(observers, Arc::clone(&world.notifiers));
     sick(&world, "m-i1");
     let leader = world.leader(NAME);
     let passes = async {
         loop {
-            let report = observation.reconcile(&leader).await;
+            let report = dispatcher.reconcile(&leader).await;
             if report.failed > 0 {
                 return report;
             }

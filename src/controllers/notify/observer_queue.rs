@@ -15,49 +15,50 @@ use crate::{
     retries::Retries,
 };
 
-/// How many changes wait for one observer; the journal keeps the others.
+/// Maximum number of queued changes per observer. Later ones stay in the event log until there is
+/// room.
 const WAITING: usize = 1_000;
-/// Calls of one webhook under way at once.
+/// Maximum number of concurrent calls to one webhook.
 const WEBHOOK_CALLS: usize = 32;
-/// How long a call of an observer may take; a webhook has its own limit.
+/// Timeout for an observer callback. Webhooks have a separate timeout.
 const LONGEST_CALL: Duration = Duration::from_secs(30);
 
-/// Who is told.
+/// An observer and its delivery mode.
 #[derive(Clone)]
-pub(crate) enum Listener {
-    /// A callback: one call at a time, in the journal's order.
+pub(crate) enum ObserverKind {
+    /// A node health callback, called for one event at a time in event order.
     Health(Arc<dyn NodeHealthObserver>),
-    /// The same for instances.
+    /// An instance failure callback, called for one event at a time in event order.
     Instances(Arc<dyn InstanceObserver>),
-    /// A webhook: calls for different nodes side by side, those of one node in order.
+    /// A webhook, called concurrently for different nodes and in event order for each node.
     Webhook(Arc<dyn NodeHealthObserver>),
 }
 
-/// What is told.
+/// A change to deliver to an observer.
 #[derive(Debug)]
 pub(crate) enum Change {
     Health(HealthTransition),
     Instance(InstanceFailure),
 }
 
-/// The journal as one observer is told it.
+/// One observer's queue of undelivered changes from the event log.
 pub(crate) struct ObserverQueue {
-    pub(crate) listener: Listener,
-    /// Up to where the journal was read.
+    pub(crate) observer: ObserverKind,
+    /// The index of the last event read.
     read_to: u64,
-    /// What was read and not told yet, by the index of its event.
+    /// Undelivered changes, keyed by event index.
     waiting: BTreeMap<u64, Arc<Change>>,
     retries: Retries<u64>,
 }
 
 impl ObserverQueue {
-    /// What comes after the event `told`.
-    pub(crate) fn after(told: u64, listener: Listener) -> Self {
-        Self { listener, read_to: told, waiting: BTreeMap::new(), retries: Retries::new() }
+    /// Creates a queue that starts after the event with index `delivered`.
+    pub(crate) fn after(delivered: u64, observer: ObserverKind) -> Self {
+        Self { observer, read_to: delivered, waiting: BTreeMap::new(), retries: Retries::new() }
     }
 
-    /// The last event up to which everything was told.
-    pub(crate) fn told(&self) -> u64 {
+    /// Returns the event index up to which all changes have been delivered.
+    pub(crate) fn delivered(&self) -> u64 {
         self.waiting.keys().next().map_or(self.read_to, |first| first.saturating_sub(1))
     }
 
@@ -65,7 +66,8 @@ impl ObserverQueue {
         !self.waiting.is_empty()
     }
 
-    /// Reads on; how many events have left the journal unread.
+    /// Queues changes from new events. Returns the number of events that were dropped from the
+    /// event log unread.
     pub(crate) fn read(&mut self, fleet: &FleetState) -> u64 {
         let missed = fleet.first_event_index().saturating_sub(self.read_to.saturating_add(1));
         self.read_to = self.read_to.saturating_add(missed);
@@ -74,11 +76,11 @@ impl ObserverQueue {
                 break;
             }
             self.read_to = event.index;
-            let change = match &self.listener {
-                Listener::Health(_) | Listener::Webhook(_) => {
+            let change = match &self.observer {
+                ObserverKind::Health(_) | ObserverKind::Webhook(_) => {
                     health_transition(event, fleet).map(Change::Health)
                 }
-                Listener::Instances(_) => instance_failure(event, fleet).map(Change::Instance),
+                ObserverKind::Instances(_) => instance_failure(event, fleet).map(Change::Instance),
             };
             if let Some(change) = change {
                 self.waiting.insert(event.index, Arc::new(change));
@@ -87,16 +89,16 @@ impl ObserverQueue {
         missed
     }
 
-    /// What may be told now beside the calls that are under way in the lanes `busy`: its lane, index and
-    /// change.
+    /// Returns the ordering key, event index and change of each delivery that can start now. `busy`
+    /// contains the keys with a call in flight.
     pub(crate) fn due(
         &self,
         busy: &BTreeSet<&str>,
         now: Instant,
     ) -> Vec<(String, u64, Arc<Change>)> {
-        let calls = match &self.listener {
-            Listener::Health(_) | Listener::Instances(_) => 1,
-            Listener::Webhook(_) => WEBHOOK_CALLS,
+        let calls = match &self.observer {
+            ObserverKind::Health(_) | ObserverKind::Instances(_) => 1,
+            ObserverKind::Webhook(_) => WEBHOOK_CALLS,
         };
         let room = calls.saturating_sub(busy.len());
         let mut passed = BTreeSet::new();
@@ -106,7 +108,7 @@ impl ObserverQueue {
                 break;
             }
             let lane = self.lane(change);
-            // Only the first of each lane may go, be it that it has to wait.
+            // Only the oldest change for each key is eligible, even while it waits for a retry.
             let first = passed.insert(lane) && !busy.contains(lane);
             if first && self.retries.is_due(index, now) {
                 due.push((lane.to_owned(), *index, Arc::clone(change)));
@@ -115,42 +117,51 @@ impl ObserverQueue {
         due
     }
 
-    /// What is told in one lane is told in order.
+    /// Returns the ordering key of a change. Changes with the same key are delivered in order.
     fn lane<'a>(&self, change: &'a Change) -> &'a str {
-        match (&self.listener, change) {
-            (Listener::Webhook(_), Change::Health(transition)) => &transition.node_id,
-            (Listener::Webhook(_) | Listener::Health(_) | Listener::Instances(_), _) => "",
+        match (&self.observer, change) {
+            (ObserverKind::Webhook(_), Change::Health(transition)) => &transition.node_id,
+            (
+                ObserverKind::Webhook(_) | ObserverKind::Health(_) | ObserverKind::Instances(_),
+                _,
+            ) => "",
         }
     }
 
-    /// Takes in how the event `index` was received; what a person should know of it.
+    /// Records the result of delivering event `index`. A failure is returned as a message for the
+    /// controller's report.
     pub(crate) fn conclude(
         &mut self,
         index: u64,
-        told: Result<(), NotifyError>,
+        result: Result<(), NotifyError>,
         now: Instant,
     ) -> Result<(), String> {
-        if let Err(NotifyError::Failed(why)) = told {
+        if let Err(NotifyError::Failed(why)) = result {
             self.retries.failed(index, now);
-            return Err(format!("event {index} is told an observer again: {why}"));
+            return Err(format!("delivery of event {index} to an observer will be retried: {why}"));
         }
         self.waiting.remove(&index);
         self.retries.forget(&index);
-        told.map_err(|error| format!("event {index} is passed over by an observer: {error}"))
+        result.map_err(|error| format!("event {index} was skipped for an observer: {error}"))
     }
 }
 
-impl Listener {
-    /// Tells a change. A panic of the observer counts as a refusal: it would come again.
-    pub(crate) async fn tell(self, change: Arc<Change>, clock: Clock) -> Result<(), NotifyError> {
+impl ObserverKind {
+    /// Delivers a change to the observer. A panic counts as a refusal, because a retry would panic
+    /// again.
+    pub(crate) async fn deliver(
+        self,
+        change: Arc<Change>,
+        clock: Clock,
+    ) -> Result<(), NotifyError> {
         if let (Self::Webhook(webhook), Change::Health(transition)) = (&self, &*change) {
             return webhook.on_health_transition(transition).await;
         }
         guarded(&clock, LONGEST_CALL, self.call(&change)).await.unwrap_or_else(|mishap| {
-            let said = format!("the observer {mishap}");
+            let message = format!("the observer {mishap}");
             Err(match mishap {
-                PluginCallError::Panicked(_) => NotifyError::Refused(said),
-                PluginCallError::Hung(_) => NotifyError::Failed(said),
+                PluginCallError::Panicked(_) => NotifyError::Refused(message),
+                PluginCallError::Hung(_) => NotifyError::Failed(message),
             })
         })
     }
@@ -166,7 +177,7 @@ impl Listener {
             (Self::Instances(observer), Change::Instance(failure)) => {
                 observer.on_failed_instance(failure).await
             }
-            // A feed reads what its listener is told, and nothing else.
+            // A queue never contains changes of a type that its observer does not handle.
             (Self::Health(_) | Self::Webhook(_), Change::Instance(_))
             | (Self::Instances(_), Change::Health(_)) => Ok(()),
         }

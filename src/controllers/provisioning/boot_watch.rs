@@ -14,31 +14,33 @@ use crate::{
     notify::keyed_calls::{BusyKeys, KeyedCalls},
 };
 
-/// How long one pass waits for providers. The next pass takes up later responses.
+/// How long one pass waits for providers. The next pass handles later responses.
 const PASS_WAIT: Duration = Duration::from_secs(2);
-/// A poll reads at most this many machines by id. With more, it lists the provider, which uses less of the rate limit.
-const MOST_READS: usize = 8;
+/// Maximum number of machines that one poll reads by ID. With more, the poll lists the provider,
+/// which uses less of the rate limit.
+const MAX_READS: usize = 8;
 
 /// What a provider last reported about a machine whose agent has not registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Boot {
-    /// No poll has succeeded. The text is the last error, if there was one.
+    /// No poll has succeeded. Contains the last error, or is empty.
     Unknown(String),
     Booting,
-    /// The machine was first seen running at this time, in milliseconds of `LogTime`.
+    /// The machine was first seen running at this log time, in milliseconds.
     Running(u64),
-    /// Since this time every poll has found it missing, terminating or terminated. One such response may be spurious.
+    /// Every poll since this log time has found the machine missing, terminating or terminated. A
+    /// single such response may be spurious.
     Gone(u64),
 }
 
-/// The state of one machine; none: the provider does not have it.
+/// The polled state of one instance's machine, which is `None` if the provider has no such machine.
 type Reading = (InstanceId, Result<Option<MachineState>, String>);
 
 /// Polls providers for the machines that are not known to have booted.
 pub(super) struct BootWatch {
     providers: Arc<Providers>,
     calls: KeyedCalls<ProviderName, Vec<Reading>>,
-    /// When each provider was last polled, in milliseconds of `LogTime`.
+    /// The log time at which each provider was last polled, in milliseconds.
     polled_ms: BTreeMap<ProviderName, u64>,
     boots: BTreeMap<InstanceId, Boot>,
 }
@@ -55,7 +57,8 @@ impl BootWatch {
         recorded.or_else(polled).unwrap_or(Boot::Unknown(String::new()))
     }
 
-    /// When [`poll`](Self::poll) has to run next, in milliseconds of `LogTime`; none: no machine is booting.
+    /// Returns the log time at which [`poll`](Self::poll) must run next, or `None` if no machine is
+    /// booting.
     pub(super) fn next_poll_ms(&self, fleet: &FleetState) -> Option<u64> {
         if self.calls.count() > 0 {
             return Some(0);
@@ -63,7 +66,8 @@ impl BootWatch {
         self.not_running(fleet).map(|instance| self.due_ms(fleet, instance)).min()
     }
 
-    /// A machine that registers within one period costs no call, and a provider is polled once a period.
+    /// Returns when `instance` is next polled: one period after both its launch and its provider's
+    /// last poll. A machine that registers sooner causes no call.
     fn due_ms(&self, fleet: &FleetState, instance: &Instance) -> u64 {
         let polled_ms = self.polled_ms.get(&instance.provider).copied().unwrap_or_default();
         instance.state_since.as_ms().max(polled_ms).saturating_add(poll_period_ms(fleet))
@@ -116,7 +120,8 @@ impl BootWatch {
     }
 }
 
-/// The registration timeout starts late by up to this period, so it is at most a tenth of that timeout.
+/// Returns the boot polling period. It delays the start of the registration timeout, so it is
+/// capped at a tenth of that timeout.
 fn poll_period_ms(fleet: &FleetState) -> u64 {
     let settings = fleet.settings();
     settings.stale_check_interval_ms.min(settings.registration_timeout_ms / 10).max(1_000)
@@ -129,10 +134,10 @@ async fn read(
     instances: Vec<Arc<Instance>>,
 ) -> Vec<Reading> {
     let mut listed = BTreeMap::new();
-    if instances.len() > MOST_READS
+    if instances.len() > MAX_READS
         && let Ok(listing) = providers.list(&fleet, name.as_str())
     {
-        // The machines that a listing lacks, also because it failed, are read by id below.
+        // If the listing fails or omits a machine, that machine is read by ID below.
         let machines = listing.await.unwrap_or_default();
         listed.extend(machines.into_iter().map(|machine| (machine.id, machine.state)));
     }
@@ -144,14 +149,15 @@ async fn read(
             None => unlisted.push((instance.id.clone(), reference.to_string())),
         }
     }
-    unlisted.truncate(MOST_READS);
+    unlisted.truncate(MAX_READS);
     let provider = providers.get(&fleet, name.as_str());
     let reads = unlisted.into_iter().map(|(id, reference)| {
         let provider = provider.clone();
         async move {
             let state = async {
                 let provider = provider.map_err(ProviderError::Unreachable)?;
-                let machine = provider.heed(provider.acquire().await.get(&reference).await)?;
+                let machine =
+                    provider.record_retry_after(provider.acquire().await.get(&reference).await)?;
                 Ok(machine.map(|machine| machine.state))
             };
             (id, state.await.map_err(|error: ProviderError| error.to_string()))

@@ -1,8 +1,8 @@
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::fleet::PoolSpec;
 
-/// How many machines a pool may buy beyond its budget: those that take the place of others. And why not more; none: its budget does not
-/// hold it.
+/// If the pool's cost budget is spent and blocks growth, returns how many replacement launches are
+/// still allowed and the hold reason.
 pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<(u32, String)> {
     let budget = spec.budget.as_ref().filter(|budget| budget.hold)?;
     let spent = fleet.spent_this_month(&spec.name, now);
@@ -12,7 +12,7 @@ pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
     let pool = fleet.pool(&spec.name)?;
     let size = fleet.pool_counts(&spec.name).size();
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);
-    // Beyond the hour's budget for them an order would count as growth.
+    // Replacements beyond the hourly allowance would count as growth, so the allowance caps them.
     let left = fleet.repurchases_left(spec, now).max(spec.min_nodes.saturating_sub(size));
     let reason = format!(
         "its budget for this month of ${:.0} is spent: until the next one only lost machines are bought again; raise \
@@ -35,9 +35,8 @@ mod tests {
         testing::{TestFleet, pool, spec},
     };
 
-    /// Without it a pool whose budget is spent would grow one by one, or lose its machines for good.
     #[tokio::test(flavor = "current_thread")]
-    async fn only_lost_machines_are_bought_once_a_budget_is_spent() {
+    async fn spent_cost_budget_allows_only_replacement_launches() {
         for is_old in [false, true] {
             let world = TestFleet::new(vec![pool("a", 0, 10)]);
             let scale = |target| {
@@ -68,14 +67,14 @@ mod tests {
                 (0..4).for_each(|_| drop(world.reconcile(&mut provisioner)));
                 world.fleet().pool_counts("a").size()
             };
-            assert_eq!(size(), 3, "it does not grow");
+            assert_eq!(size(), 3, "the pool must not grow");
             assert!(world.fleet().pool("a").unwrap().held_reason.contains("budget"));
             world.accept(Kind::FailInstance(FailInstance {
                 instance_id: "i1".to_owned(),
                 kind: FailureKind::Vanished.into(),
                 ..FailInstance::default()
             }));
-            assert_eq!(size(), 3, "a lost machine is bought again, and no other");
+            assert_eq!(size(), 3, "only the lost instance must be replaced");
         }
     }
 }

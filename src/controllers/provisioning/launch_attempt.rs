@@ -2,24 +2,25 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use navarch_fleet::{Instance, LogTime};
-use navarch_provider::{Conclusion, Machine, Order, ProviderError, labels, timestamp::millis};
+use navarch_provider::{Machine, Order, ProviderError, RetryAdvice, labels, timestamp::millis};
 use navarch_store::leader::LeaderSession;
 
-use super::{sent_orders::SentOrders, withdrawal::is_needed};
+use super::{sent_launches::SentLaunches, withdrawal::is_needed};
 use crate::cloud::rate_limited_provider::RateLimitedProvider;
 
 /// One attempt to send a launch request to its provider.
 pub(super) struct LaunchAttempt {
     pub(super) leader: LeaderSession,
-    pub(super) sent: SentOrders,
+    pub(super) sent: SentLaunches,
     pub(super) instance: Arc<Instance>,
-    /// Since when an earlier attempt, of this leader or another one, may have launched a machine; none: none can have.
+    /// The time since which an earlier attempt by any leader may have launched a machine. `None` if
+    /// no attempt can have.
     pub(super) in_doubt_since: Option<LogTime>,
 }
 
-/// The result of an attempt.
+/// The result of one attempt to send a launch request.
 pub(super) enum Attempted {
-    /// The request was closed, or became unneeded, while it waited for its turn.
+    /// The launch request was closed or became unneeded while it waited for the rate limiter.
     NotNeeded,
     /// This replica may no longer be the leader.
     NotLeader,
@@ -32,7 +33,7 @@ impl LaunchAttempt {
         provider: Result<Arc<RateLimitedProvider>, String>,
         body: Result<Bytes, String>,
     ) -> Attempted {
-        // An unneeded request must not use up the provider's rate limit either.
+        // This early check keeps an unneeded request from consuming the provider's rate limit.
         if !self.is_needed() {
             return Attempted::NotNeeded;
         }
@@ -42,7 +43,7 @@ impl LaunchAttempt {
                 return Attempted::Answered(Box::new(Err(ProviderError::Unreachable(reason))));
             }
         };
-        let permitted = provider.acquire_for_order().await;
+        let permitted = provider.acquire_for_launch().await;
         if self.leader.check_lease().is_err() {
             return Attempted::NotLeader;
         }
@@ -53,20 +54,23 @@ impl LaunchAttempt {
         self.leader.crash_point("order", "before");
         let answer = permitted.order(&order, self.leader.session()).await;
         self.leader.crash_point("order", "after");
-        Attempted::Answered(Box::new(match (provider.heed(answer), self.in_doubt_since) {
-            (Err(refusal), Some(since)) if refusal.conclusion() == Conclusion::Final => {
-                let listed_from = since.plus_ms(millis(permitted.listing_lag()));
-                self.verify_refusal(&provider, refusal, listed_from).await
-            }
-            (answer, _) => answer,
-        }))
+        Attempted::Answered(Box::new(
+            match (provider.record_retry_after(answer), self.in_doubt_since) {
+                (Err(refusal), Some(since)) if refusal.conclusion() == RetryAdvice::Final => {
+                    let listed_from = since.plus_ms(millis(permitted.listing_lag()));
+                    self.verify_refusal(&provider, refusal, listed_from).await
+                }
+                (answer, _) => answer,
+            },
+        ))
     }
 
     fn is_needed(&self) -> bool {
         is_needed(&self.leader.view().fleet, &self.instance, &self.sent)
     }
 
-    /// A refusal is about this attempt only. The machine of an earlier attempt may even be its cause, by taking the last of a quota.
+    /// Checks by listing whether an earlier attempt launched a machine despite this refusal. That
+    /// machine may even have caused the refusal by exhausting a quota.
     async fn verify_refusal(
         &self,
         provider: &RateLimitedProvider,
@@ -75,7 +79,8 @@ impl LaunchAttempt {
     ) -> Result<Machine, ProviderError> {
         let id = self.instance.id.as_str();
         let is_conclusive = self.leader.now_ms() >= listed_from.as_ms();
-        let listed = provider.heed(provider.acquire().await.list((labels::INSTANCE, id)).await);
+        let listed = provider
+            .record_retry_after(provider.acquire().await.list((labels::INSTANCE, id)).await);
         let machines = listed.map_err(|error| {
             ProviderError::Ambiguous(format!(
                 "{refusal}; an earlier attempt may have launched a machine, and listing failed: {error}"

@@ -1,30 +1,30 @@
-//! From a pool's target to running instances.
+//! Launches instances until each pool reaches its target.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `unresolved_orders` | `UnresolvedOrders`: orders that may have bought an instance |
-//! | `placement_state` | where a pool's machines are, and the zone of the next one |
+//! | `unresolved_launches` | `UnresolvedLaunches`: launch requests with an unknown outcome |
+//! | `placement_state` | a pool's distribution over zones, and the zone for the next launch |
 //! | `purchase_planner` | `PurchasePlanner`: picks provider, region and zone |
-//! | `shortage` | what pools lack |
-//! | `budget` | what a pool may still buy when its budget is spent |
-//! | `order_answer` | what a provider's answer to an order means for its record |
-//! | `withdrawal` | open launch requests that are no longer needed |
+//! | `shortage` | plans launches for pools that are below their target |
+//! | `budget` | the launches still allowed once a pool's cost budget is spent |
+//! | `launch_response` | converts a provider's launch response into proposals |
+//! | `withdrawal` | withdraws pending launch requests that are no longer needed |
 //! | `launch_attempt` | `LaunchAttempt`: one call that sends a launch request |
 //! | `boot_watch` | `BootWatch`: whether launched machines are still booting |
-//! | `provisioner` | controller: a pool has as many instances as its target |
-//! | `provisioning_delay` | how long an order takes until its node works |
-//! | `stale_instances` | controller: an instance whose node never registers is failed |
+//! | `provisioner` | the controller that launches instances |
+//! | `provisioning_delay` | the typical time from launch request to ready node |
+//! | `stale_instances` | the controller that fails instances whose node never registers |
 
 mod boot_watch;
 mod budget;
 mod launch_attempt;
-pub(super) mod order_answer;
+pub(super) mod launch_response;
 mod placement_state;
 pub(super) mod provisioner;
 pub(super) mod provisioning_delay;
 pub(super) mod purchase_planner;
-mod sent_orders;
+mod sent_launches;
 pub(super) mod shortage;
 pub(super) mod stale_instances;
-pub(super) mod unresolved_orders;
+pub(super) mod unresolved_launches;
 mod withdrawal;

@@ -1,4 +1,4 @@
-//! Where the machines of a pool are, and in which zone the next one is ordered.
+//! Tracks a pool's distribution over zones, and picks the zone for the next launch.
 
 use std::collections::BTreeMap;
 
@@ -6,36 +6,37 @@ use navarch_fleet::{FleetState, Instance, LaunchPlace, LogTime};
 use navarch_proto::fleet::{FailureKind, PoolSpec, ProviderSpec};
 use navarch_provider::drift::{is_spot, is_zone_of, lacks_zone};
 
-/// How long the other zones of a pool come before one in which an order was refused: as long as the longest pause after
-/// refusals.
+/// How long a zone that refused a launch is ranked last. The value equals the longest launch
+/// backoff.
 const REFUSED_FOR_MS: u64 = 1_800_000;
 
-/// What the next order of a pool goes by; it moves on with each order of a pass.
+/// The placement inputs for a pool's next launch. Updated after each launch that a pass plans.
 pub(crate) struct PlacementState<'a> {
-    /// The pool's orders ever, those of the present pass included.
+    /// The total number of the pool's launch requests, including those of this pass.
     pub(super) count: u64,
     zones: Vec<Zone<'a>>,
-    /// Machines on demand, by provider; those on order included.
+    /// The number of on-demand instances per provider, including pending launches.
     on_demand: BTreeMap<String, u32>,
-    /// Where this pass orders the one machine that is tried after others never served.
+    /// The locations in which this pass makes a single trial launch, because earlier machines there
+    /// never became ready.
     pub(super) tried: Vec<LaunchPlace>,
 }
 
-/// A zone of a pool.
+/// One of a pool's zones and its recent launch results.
 struct Zone<'a> {
     name: &'a str,
-    /// The pool's machines there, those on order included.
+    /// The number of the pool's instances in the zone, including pending launches.
     machines: u32,
-    /// When the last order that was sold there was made.
-    sold: LogTime,
-    /// When a provider last refused one, if that is not long ago.
+    /// When the latest successful launch in the zone was requested.
+    launched: LogTime,
+    /// When a provider last refused a launch in the zone, if that was recent.
     refused: LogTime,
-    /// Machines that were bought there never served, and the next has to wait.
+    /// Whether launches in the zone are backing off because its machines never became ready.
     failing: bool,
 }
 
 impl<'a> PlacementState<'a> {
-    /// Before the first order of a pass.
+    /// Builds the pool's placement state at the start of a pass.
     pub(crate) fn first(fleet: &FleetState, pool: &'a PoolSpec, now: LogTime) -> Self {
         let count = fleet.pool(&pool.name).map_or(0, |pool| pool.choices);
         let never = LogTime::default();
@@ -43,7 +44,7 @@ impl<'a> PlacementState<'a> {
         let zone = |name: &'a String| Zone {
             name,
             machines: 0,
-            sold: never,
+            launched: never,
             refused: never,
             failing: failures.iter().any(|one| *one.place.zone == **name && one.until > now),
         };
@@ -56,13 +57,13 @@ impl<'a> PlacementState<'a> {
             }
         }
         let mut placement = Self { count, zones, on_demand, tried: Vec::new() };
-        // With one zone or none there is nothing to spread.
+        // Instances are counted only if there are several zones to spread over.
         if placement.zones.len() > 1 {
             for instance in fleet.instances_in_pool(&pool.name) {
                 if let Some(zone) = placement.named(&instance.zone) {
                     zone.machines += u32::from(instance.is_live());
                     if instance.provider_ref.is_some() {
-                        zone.sold = instance.created_at.max(zone.sold);
+                        zone.launched = instance.created_at.max(zone.launched);
                     } else if was_refused(instance, now) {
                         zone.refused = instance.state_since.max(zone.refused);
                     }
@@ -72,22 +73,23 @@ impl<'a> PlacementState<'a> {
         placement
     }
 
-    /// Where the next machine comes from: the zone with the fewest, the first of several. Those that refused an order and have sold
-    /// none since, or whose machines never served, come last: they have the fewest, and would be asked for ever.
+    /// Returns the first allowed zone with the fewest instances. Zones whose launches are refused
+    /// or failing rank last, because they would otherwise always have the fewest.
     fn zone(&self, may_be: impl Fn(&str) -> bool) -> Option<&'a str> {
         let last_and_fewest =
-            |zone: &&Zone<'_>| (zone.failing || zone.refused > zone.sold, zone.machines);
+            |zone: &&Zone<'_>| (zone.failing || zone.refused > zone.launched, zone.machines);
         let zones = self.zones.iter().filter(|zone| may_be(zone.name));
         zones.min_by_key(last_and_fewest).map(|zone| zone.name)
     }
 
-    /// The zone of a region, empty where the provider is to choose; none: the pool may use none there, or an order has to name one and
-    /// none is known among those where the type is `sold`.
+    /// Picks a zone in `region`, or returns an empty name to let the provider choose. Returns
+    /// `None` if none of the pool's zones is in the region, or a zone is required and `offered`
+    /// lists none.
     pub(super) fn zone_in(
         &self,
         region: &str,
         (pool, spec): (&PoolSpec, &ProviderSpec),
-        sold: impl Fn() -> Vec<String>,
+        offered: impl Fn() -> Vec<String>,
     ) -> Option<String> {
         let may_be = |zone: &str| is_zone_of(spec, region, zone);
         if !pool.zones.is_empty() {
@@ -99,8 +101,8 @@ impl<'a> PlacementState<'a> {
         if !lacks_zone(pool, spec) {
             return Some(String::new());
         }
-        // In turn, so that the next order leaves one that is sold out.
-        let zones = sold();
+        // Zones are used round-robin, so that the next launch avoids a zone without capacity.
+        let zones = offered();
         let turn = self.count.checked_rem(zones.len() as u64)?;
         zones.into_iter().nth(usize::try_from(turn).ok()?)
     }
@@ -109,12 +111,12 @@ impl<'a> PlacementState<'a> {
         self.zones.iter_mut().find(|zone| zone.name == name)
     }
 
-    /// Machines on demand at a provider.
+    /// Returns the number of the pool's on-demand instances at `provider`.
     pub(super) fn on_demand(&self, provider: &str) -> u32 {
         self.on_demand.get(provider).copied().unwrap_or_default()
     }
 
-    /// One more order is made.
+    /// Counts one more planned launch.
     pub(super) fn ordered(&mut self, provider: &str, instance_type: &str, zone: &str) {
         self.count += 1;
         if !is_spot(instance_type) {
@@ -126,7 +128,7 @@ impl<'a> PlacementState<'a> {
     }
 }
 
-/// Whether a provider would not sell it, not long ago.
+/// Returns whether the provider recently refused to launch `instance`.
 fn was_refused(instance: &Instance, now: LogTime) -> bool {
     let refused = matches!(
         instance.failure,
@@ -139,17 +141,15 @@ fn was_refused(instance: &Instance, now: LogTime) -> bool {
 mod tests {
     use super::*;
 
-    /// Without it a pool at Google with a region alone would have no machine, and one of two regions would be ordered in the zones of the
-    /// other.
     #[test]
-    fn a_zone_lies_in_the_region_of_the_order() {
+    fn chosen_zone_is_in_region_of_launch_request() {
         let google = ProviderSpec { r#type: "gcp".to_owned(), ..ProviderSpec::default() };
         let http = ProviderSpec { r#type: "http".to_owned(), ..ProviderSpec::default() };
         let in_b = ProviderSpec { zone: "us-east1-b".to_owned(), ..google.clone() };
         let free = PoolSpec::default();
         let zones = ["us-east1-b", "us-west1-a"].map(str::to_owned).to_vec();
         let zoned = PoolSpec { zones, ..PoolSpec::default() };
-        let sold = || ["us-west1-a", "us-west1-b"].map(str::to_owned).to_vec();
+        let offered = || ["us-west1-a", "us-west1-b"].map(str::to_owned).to_vec();
         let table = [
             (&free, &google, 0, Some("us-west1-a")),
             (&free, &google, 3, Some("us-west1-b")),
@@ -162,10 +162,14 @@ mod tests {
             let fleet = FleetState::default();
             let mut state = PlacementState::first(&fleet, pool, LogTime::default());
             state.count = count;
-            let zone = state.zone_in("us-west1", (pool, provider), sold);
+            let zone = state.zone_in("us-west1", (pool, provider), offered);
             assert_eq!(zone.as_deref(), wanted, "{provider:?} {count}");
         }
         let state = PlacementState::first(&FleetState::default(), &free, LogTime::default());
-        assert_eq!(state.zone_in("eu", (&free, &google), Vec::new), None, "none is sold there");
+        assert_eq!(
+            state.zone_in("eu", (&free, &google), Vec::new),
+            None,
+            "no zone there offers the instance type"
+        );
     }
 }

@@ -14,7 +14,7 @@ use navarch_host::{
     planted::{self, Bug},
 };
 use navarch_proto::fleet::proposal::Kind;
-use navarch_provider::{Conclusion, Machine, Order, ProviderError};
+use navarch_provider::{Machine, Order, ProviderError, RetryAdvice};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::{
@@ -23,37 +23,37 @@ use crate::{
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provisioning::{
         launch_attempt::{Attempted, LaunchAttempt},
-        order_answer::{bought, fail, failure_kind},
-        sent_orders::SentOrders,
+        launch_response::{fail, failure_kind, record_launch},
+        sent_launches::SentLaunches,
         shortage::{self, PurchasePlanner},
-        unresolved_orders::UnresolvedOrders,
+        unresolved_launches::UnresolvedLaunches,
         withdrawal::{unneeded, withdraw},
     },
     retries::Retries,
 };
 
 const NAME: &str = "provisioner";
-/// How long one pass waits for answers; later ones are taken up by the next pass, which sees to new
-/// shortages meanwhile.
-const PATIENCE: Duration = Duration::from_secs(5);
-/// When an order is looked at again that could not be sent.
-const NOT_ASKED: Duration = Duration::from_secs(5);
+/// How long one pass waits for responses. The next pass handles later responses and also plans new
+/// launches.
+const PASS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Retry delay for a launch request that could not be sent.
+const UNSENT_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Brings every pool up to its target: logs an order before a provider hears of it, and asks until each
-/// order is answered.
+/// The controller that brings every pool up to its target. It commits each launch request to the
+/// log before sending it, and retries until the provider gives a definite response.
 pub(crate) struct Provisioner {
     providers: Arc<Providers>,
     calls: InFlightCalls<Attempted>,
-    /// When an unanswered order is asked again. Dies with the session: a new leader asks at once, which is
-    /// safe, since an order is asked under its own id.
+    /// When each unconfirmed launch request is retried. A new leader starts without this state and
+    /// retries immediately, which is safe because the instance ID is the idempotency key.
     retries: Retries<InstanceId>,
-    unresolved_orders: UnresolvedOrders,
-    sent: SentOrders,
-    /// What providers say of orders that have no clear answer, in spite of more than one attempt.
+    unresolved_orders: UnresolvedLaunches,
+    sent: SentLaunches,
+    /// The latest error of each launch request that is still unconfirmed after several attempts.
     complaints: BTreeMap<InstanceId, Complaint>,
 }
 
-/// An answer that settles nothing.
+/// A provider error that leaves a launch request unconfirmed.
 struct Complaint {
     pool: PoolName,
     text: String,
@@ -61,26 +61,27 @@ struct Complaint {
 
 impl Provisioner {
     pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        let retries = Retries::drawn_from(providers.chance().clone());
+        let retries = Retries::with_rng(providers.chance().clone());
         Self {
             providers,
             calls: InFlightCalls::new(),
             retries,
-            unresolved_orders: UnresolvedOrders::default(),
-            sent: SentOrders::default(),
+            unresolved_orders: UnresolvedLaunches::default(),
+            sent: SentLaunches::default(),
             complaints: BTreeMap::new(),
         }
     }
 
-    /// The same, which tells others by `unresolved_orders` what is in doubt.
-    pub(crate) fn telling(self, unresolved_orders: UnresolvedOrders) -> Self {
+    /// Makes the provisioner share its unconfirmed launch requests with other controllers.
+    pub(crate) fn with_unresolved_launches(self, unresolved_orders: UnresolvedLaunches) -> Self {
         Self { unresolved_orders, ..self }
     }
 
-    /// Withdraws the orders that pools have too many of, and logs those that they lack.
+    /// Withdraws surplus launch requests and commits new ones for pools that are below their
+    /// target.
     async fn request(&mut self, leader: &LeaderSession, report: &mut Report) {
         let withdrawn = withdraw(&leader.view().fleet, &self.sent);
-        if leader.carry_out(withdrawn, report).await.is_break() {
+        if leader.apply_steps(withdrawn, report).await.is_break() {
             return;
         }
         let fleet = leader.view().fleet;
@@ -91,22 +92,24 @@ impl Provisioner {
         let complaints = self.complaints.values();
         let complaints: BTreeMap<_, _> =
             complaints.map(|one| (one.pool.as_str(), one.text.as_str())).collect();
-        let planner = PurchasePlanner::new((&fleet, &self.providers), now).told(&complaints);
+        let planner =
+            PurchasePlanner::new((&fleet, &self.providers), now).with_launch_errors(&complaints);
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.chance());
         let steps = shortage::plan(&planner, new_id);
         if planted::is(Bug::BuyBeforeIntent) {
-            buy_undecided(&self.providers, leader, &steps).await;
+            launch_uncommitted(&self.providers, leader, &steps).await;
         }
-        // One that is in doubt is settled before the next pass plans.
-        let _ = leader.carry_out_together(steps, report).await;
+        // A proposal with an unknown outcome is resolved before the next pass plans, so errors can
+        // be ignored here.
+        let _ = leader.apply_steps_concurrently(steps, report).await;
     }
 
-    /// Asks the providers for every order that has no answer yet.
-    async fn ask(&mut self, leader: &LeaderSession, report: &mut Report) {
+    /// Sends every unconfirmed launch request that is due to its provider.
+    async fn send_launches(&mut self, leader: &LeaderSession, report: &mut Report) {
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         let mut due = self.due(&fleet, clock.now());
         loop {
             let providers = Arc::clone(&self.providers);
@@ -125,8 +128,10 @@ impl Provisioner {
                 Attempted::NotNeeded => {}
                 Attempted::NotLeader => {
                     let id = &instance.id;
-                    report.fail(format!("order {id}: this replica may not lead any more"));
-                    self.retries.put_off(id.clone(), now(leader), NOT_ASKED);
+                    report.fail(format!(
+                        "launch request {id}: this replica may no longer be the leader"
+                    ));
+                    self.retries.failed_with_delay(id.clone(), now(leader), UNSENT_RETRY_DELAY);
                 }
             }
         }
@@ -144,16 +149,17 @@ impl Provisioner {
         let unneeded = unneeded(fleet, &self.sent).into_iter();
         self.unresolved_orders.set_unneeded(unneeded.map(|(order, _)| order.id.clone()).collect());
         self.calls.due(fleet, InstanceState::Provisioning, |instance| {
-            // Asked again, such a cloud would sell a second machine.
+            // A provider without idempotency keys would launch a second machine on a retry.
             let once = without_idempotency_keys.contains(instance.provider.as_str());
-            let asked = once && self.unresolved_orders.since(fleet, instance).is_some();
+            let already_sent = once && self.unresolved_orders.since(fleet, instance).is_some();
             self.retries.is_due(&instance.id, now)
-                && !asked
+                && !already_sent
                 && !self.unresolved_orders.is_unneeded(&instance.id)
         })
     }
 
-    /// Clouds that know no idempotency keys. One that cannot be called is asked nothing, and says why.
+    /// Returns the providers that do not support idempotency keys. Providers whose client cannot be
+    /// built are omitted, because their launch attempts fail without a call.
     fn without_idempotency_keys<'a>(&self, fleet: &'a FleetState) -> BTreeSet<&'a str> {
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();
         let forgets = |name: &&str| {
@@ -181,29 +187,30 @@ impl Provisioner {
         let mut complaint = None;
         match answer {
             Ok(machine) => {
-                let steps = bought(&leader.view().fleet, instance, machine);
-                let _ = leader.carry_out(steps, report).await;
+                let steps = record_launch(&leader.view().fleet, instance, machine);
+                let _ = leader.apply_steps(steps, report).await;
             }
             Err(error) => match self.conclusion(leader, instance, &error) {
-                Conclusion::Final => {
+                RetryAdvice::Final => {
                     let kind = failure_kind(&error, leader.view().fleet.level());
                     let proposal = fail(instance, kind, error.to_string());
-                    let _ = leader.carry_out([proposal], report).await;
+                    let _ = leader.apply_steps([proposal], report).await;
                 }
-                Conclusion::Wait(pause) => {
-                    report.fail(format!("order {id}: {error}"));
-                    let attempts = self.retries.put_off(instance.id.clone(), now(leader), pause);
+                RetryAdvice::Wait(pause) => {
+                    report.fail(format!("launch request {id}: {error}"));
+                    let attempts =
+                        self.retries.failed_with_delay(instance.id.clone(), now(leader), pause);
                     self.complain(instance, attempts, &error);
                     return;
                 }
-                Conclusion::Ambiguous => {
-                    report.fail(format!("order {id} is in doubt: {error}"));
+                RetryAdvice::Ambiguous => {
+                    report.fail(format!("launch request {id} has an unknown outcome: {error}"));
                     complaint = Some(error);
                 }
             },
         }
-        // Also when the answer could not be recorded: a provider that gives two orders one machine must not
-        // be asked as fast as it answers.
+        // Backoff also applies when the response could not be recorded, so that the provider is not
+        // called in a tight loop.
         if report.failed > failed {
             let attempts = self.retries.failed(instance.id.clone(), now(leader));
             if let Some(error) = complaint {
@@ -212,26 +219,28 @@ impl Provisioner {
         }
     }
 
-    /// What follows from an error for the whole order. One that a provider refuses, or that never reaches it, ends if no earlier
-    /// attempt can have bought anything: the next provider is asked. One that cannot be reached is asked twice.
+    /// Decides whether to retry a launch request after `error`. An unauthorized or undelivered
+    /// request fails, so that the next provider is tried, unless an earlier attempt may have
+    /// launched a machine. An unreachable provider gets two attempts.
     fn conclusion(
         &self,
         leader: &LeaderSession,
         instance: &Instance,
         error: &ProviderError,
-    ) -> Conclusion {
+    ) -> RetryAdvice {
         let in_doubt = self.unresolved_orders.since(&leader.view().fleet, instance).is_some();
-        // A provider that restarts is back in a moment.
+        // One retry covers a provider that is only restarting.
         let is_brief = matches!(error, ProviderError::Unreachable(_))
             && self.retries.attempts(&instance.id) == 0;
         if refuses(error) && !in_doubt && !is_brief {
-            Conclusion::Final
+            RetryAdvice::Final
         } else {
             error.conclusion()
         }
     }
 
-    /// Remembers what a provider says again and again of an order, for the people who wait for it.
+    /// Remembers a launch request's repeated error, so that it can be shown in the pool's hold
+    /// reason.
     fn complain(&mut self, instance: &Instance, attempts: u32, error: &ProviderError) {
         if attempts > 1 {
             let text = format!("{} does not settle an order: {error}", instance.provider);
@@ -241,12 +250,12 @@ impl Provisioner {
     }
 }
 
-/// Whether the provider would not deal with an attempt, or never heard of it.
+/// Returns whether the request was rejected as unauthorized or never reached the provider.
 fn refuses(error: &ProviderError) -> bool {
     matches!(error, ProviderError::Unauthorized(_) | ProviderError::Unreachable(_))
 }
 
-/// Whether the cloud certainly sold nothing.
+/// Returns whether the response proves that no machine was launched.
 fn had_no_effect(answer: &Result<Machine, ProviderError>) -> bool {
     match answer {
         Ok(_) | Err(ProviderError::Unanswered(_) | ProviderError::Ambiguous(_)) => false,
@@ -272,8 +281,8 @@ impl Controller for Provisioner {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        // Unanswered orders are asked again at their own times, and held pools when their hold may be over;
-        // this only looks whether one is due.
+        // Launch retries and pool holds have separate timers. The short period only checks whether
+        // one is due.
         let waits = fleet.instance_count_in_state(InstanceState::Provisioning) > 0
             || shortage::is_any(fleet);
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
@@ -294,13 +303,13 @@ impl Controller for Provisioner {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         self.request(leader, &mut report).await;
-        self.ask(leader, &mut report).await;
+        self.send_launches(leader, &mut report).await;
         report
     }
 }
 
-/// What [`Bug::BuyBeforeIntent`] does: asks the providers for orders that are not in the log.
-async fn buy_undecided(providers: &Providers, leader: &LeaderSession, steps: &[Kind]) {
+/// Implements [`Bug::BuyBeforeIntent`]: sends launch requests before they are committed to the log.
+async fn launch_uncommitted(providers: &Providers, leader: &LeaderSession, steps: &[Kind]) {
     let fleet = leader.view().fleet;
     for step in steps {
         let Kind::RequestInstance(order) = step else { continue };

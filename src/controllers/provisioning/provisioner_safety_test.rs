@@ -1,4 +1,4 @@
-//! The provisioner launches no machine twice, and none that is no longer needed.
+//! Tests that the provisioner launches no machine twice, and none that is no longer needed.
 
 use navarch_proto::fleet::{FailureKind, PausePool, ScalePool};
 use navarch_provider::{MachineState, labels};
@@ -6,7 +6,7 @@ use navarch_provider::{MachineState, labels};
 use super::*;
 use crate::{
     cleanup::orphans::Orphans,
-    testing::{Call, OrderAnswer, TestFleet, machine, pool, spec},
+    testing::{Call, LaunchResponse, TestFleet, machine, pool, spec},
 };
 
 fn scale(target: u32) -> Kind {
@@ -17,11 +17,12 @@ fn launches(world: &TestFleet) -> usize {
     world.cloud().take_calls().iter().filter(|call| matches!(call, Call::Order(_))).count()
 }
 
-fn refused(error: fn(String) -> ProviderError) -> OrderAnswer {
-    OrderAnswer::Refused(error("scripted".to_owned()))
+fn refused(error: fn(String) -> ProviderError) -> LaunchResponse {
+    LaunchResponse::Refused(error("scripted".to_owned()))
 }
 
-/// Runs one pass a second, in a task, because a pass waits for slow calls.
+/// Spawns a task that runs one pass per second. A separate task is needed because a pass waits for
+/// slow calls.
 fn spawn(world: &TestFleet) -> tokio::task::JoinHandle<()> {
     let (leader, clock) = (world.leader(NAME), world.store.clock().clone());
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
@@ -34,9 +35,9 @@ fn spawn(world: &TestFleet) -> tokio::task::JoinHandle<()> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn no_request_is_sent_after_a_scale_down_or_a_pause() {
+async fn no_launch_request_is_sent_after_scale_down_or_pause() {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
-    // The limit is on concurrent calls or on their rate, so requests wait in different places.
+    // Requests queue either at the concurrency limit or at the rate limit, so both are tested.
     for (concurrent, per_second) in [(4, 1_000), (32, 4)] {
         for correction in [scale(20), Kind::PausePool(pause.clone())] {
             let mut spec = spec(vec![pool("a", 0, 200)]);
@@ -44,7 +45,7 @@ async fn no_request_is_sent_after_a_scale_down_or_a_pause() {
             (cloud.max_concurrent_calls, cloud.max_calls_per_second) = (concurrent, per_second);
             let world = TestFleet::with_spec(spec);
             let latency = Duration::from_secs(1);
-            world.cloud().answer_orders((0..200).map(|_| OrderAnswer::Late(latency)));
+            world.cloud().script_launches((0..200).map(|_| LaunchResponse::Late(latency)));
             world.advance(1).await;
             world.accept(scale(200));
             let running = spawn(&world);
@@ -58,7 +59,11 @@ async fn no_request_is_sent_after_a_scale_down_or_a_pause() {
             for _ in 0..30 {
                 world.advance(1).await;
             }
-            assert_eq!(launches(&world), 0, "{concurrent} at once, {per_second} a second");
+            assert_eq!(
+                launches(&world),
+                0,
+                "{concurrent} concurrent calls, {per_second} per second"
+            );
             let counts = world.fleet().pool_counts("a");
             assert_eq!((counts.provisioning, counts.size() as usize), (0, sent));
             running.abort();
@@ -67,12 +72,12 @@ async fn no_request_is_sent_after_a_scale_down_or_a_pause() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_rate_limited_request_is_withdrawn_after_a_scale_down() {
+async fn rate_limited_launch_request_is_withdrawn_after_scale_down() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.advance(1).await;
     let retry_after = Duration::from_secs(5);
     let limited = ProviderError::RateLimited { message: "slow down".to_owned(), retry_after };
-    world.cloud().answer_orders([OrderAnswer::Refused(limited)]);
+    world.cloud().script_launches([LaunchResponse::Refused(limited)]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     world.accept(scale(1));
     world.reconcile(&mut provisioner);
@@ -84,7 +89,7 @@ async fn a_rate_limited_request_is_withdrawn_after_a_scale_down() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_settles_unneeded_requests_by_listing() {
+async fn new_leader_resolves_unneeded_launch_requests_by_listing() {
     let mut world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.accept(scale(3));
     for id in ["i1", "i2", "i3"] {
@@ -92,11 +97,11 @@ async fn a_new_leader_settles_unneeded_requests_by_listing() {
     }
     world.accept(scale(1));
     world.new_session();
-    let unresolved = UnresolvedOrders::default();
+    let unresolved = UnresolvedLaunches::default();
     let mut provisioner =
-        Provisioner::new(Arc::clone(&world.providers)).telling(unresolved.clone());
-    let mut orphans =
-        Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers)).told_by(unresolved);
+        Provisioner::new(Arc::clone(&world.providers)).with_unresolved_launches(unresolved.clone());
+    let mut orphans = Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
+        .with_unresolved_launches(unresolved);
     // The old leader had sent i2, but not i3.
     let listed = |id: &str| {
         let labels = [(labels::CLUSTER, "cluster-1"), (labels::INSTANCE, id)];
@@ -115,7 +120,7 @@ async fn a_new_leader_settles_unneeded_requests_by_listing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_refusal_after_an_ambiguous_attempt_is_checked_against_a_listing() {
+async fn launch_refusal_after_ambiguous_attempt_is_verified_by_listing() {
     for refusal in [ProviderError::Quota, ProviderError::Capacity, ProviderError::Invalid] {
         for (is_listed, expected) in [
             (Some(true), InstanceState::PendingRegistration),
@@ -125,7 +130,7 @@ async fn a_refusal_after_an_ambiguous_attempt_is_checked_against_a_listing() {
             let world = TestFleet::new(vec![pool("a", 1, 1)]);
             world.advance(1).await;
             world.order("i1", "a");
-            world.cloud().answer_orders([refused(ProviderError::Ambiguous), refused(refusal)]);
+            world.cloud().script_launches([refused(ProviderError::Ambiguous), refused(refusal)]);
             if let Some(is_listed) = is_listed {
                 let id = if is_listed { "i1" } else { "another" };
                 let labels = [(labels::INSTANCE.to_owned(), id.to_owned())].into();
@@ -145,14 +150,14 @@ async fn a_refusal_after_an_ambiguous_attempt_is_checked_against_a_listing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn an_empty_listing_confirms_a_refusal_only_after_its_lag() {
+async fn empty_listing_confirms_launch_refusal_only_after_listing_lag() {
     let world = TestFleet::new(vec![pool("a", 1, 1)]);
     world.advance(1).await;
     world.order("i1", "a");
     world.cloud().set_listing_lag(Duration::from_secs(60));
     world.cloud().list_from_now(Vec::new());
     let errors = [ProviderError::Ambiguous, ProviderError::Quota, ProviderError::Quota];
-    world.cloud().answer_orders(errors.map(refused));
+    world.cloud().script_launches(errors.map(refused));
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     for (seconds, expected) in [(0, "provisioning"), (55, "provisioning"), (5, "failed")] {
         world.advance(seconds).await;

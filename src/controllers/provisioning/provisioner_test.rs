@@ -4,10 +4,10 @@ use navarch_provider::MachineState;
 use navarch_store::LocalFault;
 
 use super::*;
-use crate::testing::{Call, OrderAnswer, TestFleet, pool, pool_provider, spec};
+use crate::testing::{Call, LaunchResponse, TestFleet, pool, pool_provider, spec};
 
-fn ambiguous() -> OrderAnswer {
-    OrderAnswer::Refused(ProviderError::Ambiguous("reset".to_owned()))
+fn ambiguous() -> LaunchResponse {
+    LaunchResponse::Refused(ProviderError::Ambiguous("reset".to_owned()))
 }
 
 fn orders(calls: Vec<Call>) -> Vec<Order> {
@@ -22,52 +22,54 @@ fn states(world: &TestFleet) -> Vec<String> {
     world.states("a").into_iter().map(|(_, state)| state).collect()
 }
 
-/// Without it a pool would not come up, or a pass that follows would buy it twice.
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_is_bought_once() {
+async fn each_missing_instance_is_launched_exactly_once() {
     let world = TestFleet::new(vec![pool("a", 3, 5)]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     let report = world.reconcile(&mut provisioner);
-    assert_eq!((report.steps, report.failed), (6, 0), "3 orders and 3 purchases");
+    assert_eq!((report.steps, report.failed), (6, 0), "3 launch requests and 3 recorded launches");
     assert_eq!(states(&world), ["pending_registration"; 3]);
     assert_eq!(world.cloud().take_calls().len(), 3);
     assert_eq!(world.reconcile(&mut provisioner), Report::default());
     assert!(world.cloud().take_calls().is_empty());
 }
 
-/// Without it an order whose answer was lost would be bought a second time under another key.
 #[tokio::test(flavor = "current_thread")]
-async fn an_ambiguous_order_is_asked_again_as_it_was() {
+async fn ambiguous_launch_is_retried_with_same_key_and_body() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
-    world.cloud().answer_orders((0..9).map(|_| ambiguous()));
+    world.cloud().script_launches((0..9).map(|_| ambiguous()));
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
-    let mut asked_s = Vec::new();
-    let mut asked = Vec::new();
+    let mut sent_s = Vec::new();
+    let mut sent = Vec::new();
     for second in 0..400 {
         world.reconcile(&mut provisioner);
         for order in orders(world.cloud().take_calls()) {
-            asked_s.push(second);
-            asked.push(order);
+            sent_s.push(second);
+            sent.push(order);
         }
         world.advance(1).await;
-        assert_eq!(world.fleet().instance_count(), 1, "it keeps its slot, nothing in its place");
+        assert_eq!(
+            world.fleet().instance_count(),
+            1,
+            "the pending request must keep its slot without a replacement"
+        );
     }
-    assert_eq!(asked.len(), 10);
-    assert!(asked.iter().all(|order| *order == asked[0]), "same key, same bytes");
-    assert!(!asked[0].request_body.is_empty());
+    assert_eq!(sent.len(), 10);
+    assert!(sent.iter().all(|order| *order == sent[0]), "same key, same bytes");
+    assert!(!sent[0].request_body.is_empty());
     assert_eq!(states(&world), ["pending_registration"]);
-    // 1, 2, 4, 8, 16, 32, 60, 60, 60 s, with up to a quarter of jitter, seen once a second.
-    let pauses: Vec<i32> = asked_s.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    // The delays are 1, 2, 4, 8, 16, 32, 60, 60 and 60 s, plus up to 25% jitter, sampled once per
+    // second.
+    let pauses: Vec<i32> = sent_s.windows(2).map(|pair| pair[1] - pair[0]).collect();
     for (pause, nominal) in pauses.iter().zip([1, 2, 4, 8, 16, 32, 60, 60, 60]) {
         assert!((nominal..=nominal * 5 / 4 + 1).contains(pause), "{pauses:?}");
     }
 }
 
-/// Without it a new leader would buy again what its predecessor had asked for.
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_asks_the_same_order_again() {
+async fn new_leader_resends_same_launch_request() {
     let mut world = TestFleet::new(vec![pool("a", 1, 5)]);
-    world.cloud().answer_orders([ambiguous()]);
+    world.cloud().script_launches([ambiguous()]);
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
     let first = orders(world.cloud().take_calls());
     world.new_session();
@@ -76,34 +78,36 @@ async fn a_new_leader_asks_the_same_order_again() {
     assert_eq!(states(&world), ["pending_registration"]);
 }
 
-/// Without it a refused order would block its pool, or be asked again although its answer was final.
 #[tokio::test(flavor = "current_thread")]
-async fn a_final_refusal_fails_the_order_and_a_later_one_has_a_new_id() {
+async fn final_refusal_fails_launch_and_next_launch_has_new_id() {
     let errors = [ProviderError::Capacity, ProviderError::Quota, ProviderError::Invalid];
     for error in errors {
         let world = TestFleet::new(vec![pool("a", 1, 5)]);
         world.advance(1).await;
-        world.cloud().answer_orders([OrderAnswer::Refused(error("no".to_owned()))]);
+        world.cloud().script_launches([LaunchResponse::Refused(error("no".to_owned()))]);
         let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
         for second in 0..30 {
             world.reconcile(&mut provisioner);
             assert_eq!(states(&world), ["failed"], "{second} s");
             world.advance(1).await;
         }
-        assert_eq!(world.events("pool-"), ["pool-created", "pool-held"], "noted once");
+        assert_eq!(
+            world.events("pool-"),
+            ["pool-created", "pool-held"],
+            "the hold must be recorded once"
+        );
         world.reconcile(&mut provisioner);
-        let asked = orders(world.cloud().take_calls());
-        assert_eq!(asked.len(), 2);
-        assert_ne!(asked[0].instance_id, asked[1].instance_id);
+        let sent = orders(world.cloud().take_calls());
+        assert_eq!(sent.len(), 2);
+        assert_ne!(sent[0].instance_id, sent[1].instance_id);
         assert_eq!(world.fleet().pool_counts("a").size(), 1);
         world.reconcile(&mut provisioner);
         assert_eq!(world.events("pool-"), ["pool-created", "pool-held", "pool-released"]);
     }
 }
 
-/// Without it a wrong key or a wrong address would keep a pool from the providers that would sell to it, and nobody would learn why.
 #[tokio::test(flavor = "current_thread")]
-async fn a_provider_that_refuses_is_passed_over() {
+async fn unauthorized_or_unreachable_provider_falls_back_to_next() {
     for (error, times) in
         [(ProviderError::Unauthorized as fn(_) -> _, 1), (ProviderError::Unreachable, 2)]
     {
@@ -112,13 +116,14 @@ async fn a_provider_that_refuses_is_passed_over() {
         let world = TestFleet::new(vec![pool]);
         world.advance(1).await;
         let refusals = ["cloud", "other"].map(|name| {
-            let refused = || OrderAnswer::Refused(error("no such project".to_owned()));
-            world.clouds[name].answer_orders((0..times).map(|_| refused()));
+            let refused = || LaunchResponse::Refused(error("no such project".to_owned()));
+            world.clouds[name].script_launches((0..times).map(|_| refused()));
             format!("{name} does not sell h100-8x in \"eu\" now: ")
         });
         let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
         let mut held = String::new();
-        // Two attempts at two providers, with pauses of five seconds and a random part.
+        // The loop allows for two attempts at each of two providers, with five-second delays plus
+        // jitter.
         for _ in 0..30 {
             world.reconcile(&mut provisioner);
             world.advance(1).await;
@@ -136,14 +141,12 @@ async fn a_provider_that_refuses_is_passed_over() {
     }
 }
 
-/// Without it an order that may have bought a machine would be given up for a refusal that came later; or its pool would look as if
-/// nothing were wrong.
 #[tokio::test(flavor = "current_thread")]
-async fn a_refusal_after_an_attempt_in_doubt_settles_nothing() {
+async fn unauthorized_retry_after_ambiguous_attempt_keeps_launch_pending() {
     let world = TestFleet::new(vec![pool("a", 1, 3)]);
     world.advance(1).await;
-    let refused = || OrderAnswer::Refused(ProviderError::Unauthorized("key expired".to_owned()));
-    world.cloud().answer_orders([ambiguous(), refused(), refused()]);
+    let refused = || LaunchResponse::Refused(ProviderError::Unauthorized("key expired".to_owned()));
+    world.cloud().script_launches([ambiguous(), refused(), refused()]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     for _ in 0..9 {
         world.reconcile(&mut provisioner);
@@ -160,13 +163,12 @@ async fn a_refusal_after_an_attempt_in_doubt_settles_nothing() {
     assert_eq!(&*world.fleet().pool("a").unwrap().held_reason, "");
 }
 
-/// Without it a provider that asks for patience would be asked every second, and ban us.
 #[tokio::test(flavor = "current_thread")]
-async fn a_rate_limit_is_obeyed() {
+async fn launch_retry_waits_for_provider_retry_after() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     let retry_after = Duration::from_secs(20);
     let limited = ProviderError::RateLimited { message: "slow".to_owned(), retry_after };
-    world.cloud().answer_orders([OrderAnswer::Refused(limited)]);
+    world.cloud().script_launches([LaunchResponse::Refused(limited)]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     for _ in 0..20 {
         world.reconcile(&mut provisioner);
@@ -178,9 +180,8 @@ async fn a_rate_limit_is_obeyed() {
     assert_eq!(world.cloud().take_calls().len(), 1);
 }
 
-/// Without it a machine that ended before we heard of it would count as running for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_dead_machine_under_a_key_is_bought_and_over() {
+async fn launch_that_returns_terminated_machine_fails_instance() {
     let table = [
         (MachineState::Terminated, "failed", 0),
         (MachineState::Terminating, "failed", 1),
@@ -188,16 +189,15 @@ async fn a_dead_machine_under_a_key_is_bought_and_over() {
     ];
     for (state, expected, occupancy) in table {
         let world = TestFleet::new(vec![pool("a", 1, 5)]);
-        world.cloud().answer_orders([OrderAnswer::Sold(state)]);
+        world.cloud().script_launches([LaunchResponse::Launched(state)]);
         let report = world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
         assert_eq!((states(&world), report.failed), (vec![expected.to_owned()], 0), "{state}");
         assert_eq!(world.fleet().pool_counts("a").occupancy(), occupancy, "{state}");
     }
 }
 
-/// Without it an order that is in doubt would be decided on again, and bought twice.
 #[tokio::test(flavor = "current_thread")]
-async fn an_order_in_doubt_stops_the_pass() {
+async fn proposal_with_unknown_outcome_stops_further_launch_proposals() {
     let mut spec = spec(vec![pool("a", 100, 200)]);
     for provider in &mut spec.providers {
         (provider.max_calls_per_second, provider.max_concurrent_calls) = (1_000, 1_000);
@@ -206,39 +206,44 @@ async fn an_order_in_doubt_stops_the_pass() {
     world.group.group.fault([LocalFault::DropAnswer]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     world.reconcile(&mut provisioner);
-    assert_eq!(world.fleet().instance_count(), 64, "as many as are proposed at once");
+    assert_eq!(
+        world.fleet().instance_count(),
+        64,
+        "only one batch of concurrent proposals may be submitted"
+    );
     world.reconcile(&mut provisioner);
-    assert_eq!(states(&world).len(), 100, "and none twice");
+    assert_eq!(states(&world).len(), 100, "no launch may be requested twice");
 }
 
-/// Without it a cloud without idempotency keys would sell a second machine for an order whose answer was lost, by this
-/// leader or by the next.
 #[tokio::test(flavor = "current_thread")]
-async fn a_cloud_that_forgets_orders_is_asked_once() {
+async fn ambiguous_launch_is_not_resent_to_non_idempotent_provider() {
     let mut world = TestFleet::new(vec![pool("a", 2, 5)]);
-    world.cloud().forget_orders();
+    world.cloud().disable_idempotency();
     let busy = ProviderError::RateLimited {
         message: "later".to_owned(),
         retry_after: Duration::from_secs(1),
     };
-    world.cloud().answer_orders([ambiguous(), OrderAnswer::Refused(busy)]);
+    world.cloud().script_launches([ambiguous(), LaunchResponse::Refused(busy)]);
     let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
     world.advance(1).await;
     for _ in 0..60 {
         world.reconcile(&mut provisioner);
         world.advance(1).await;
     }
-    assert_eq!(orders(world.cloud().take_calls()).len(), 3, "what had no effect is asked again");
+    assert_eq!(
+        orders(world.cloud().take_calls()).len(),
+        3,
+        "only the request that had no effect is resent"
+    );
     assert_eq!(states(&world), ["provisioning", "pending_registration"]);
     world.new_session();
     world.advance(60).await;
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
-    assert!(world.cloud().take_calls().is_empty(), "nobody knows what the last leader asked");
+    assert!(world.cloud().take_calls().is_empty(), "the previous leader may have sent the request");
 }
 
-/// Without it a leader that was cut off would buy for a fleet that another one leads.
 #[tokio::test(flavor = "current_thread")]
-async fn nothing_is_bought_in_doubt_of_leading() {
+async fn leader_without_confirmed_lease_launches_nothing() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.order("i1", "a");
     world.group.group.cut_off(ReplicaId(1));
@@ -251,14 +256,13 @@ async fn nothing_is_bought_in_doubt_of_leading() {
     assert_eq!(states(&world), ["pending_registration"]);
 }
 
-/// Without it one cloud that hangs would keep pools of the others from being bought.
 #[tokio::test(flavor = "current_thread")]
-async fn a_cloud_that_hangs_holds_up_nobody_else() {
+async fn hung_provider_does_not_block_launches_at_other_providers() {
     let mut other = pool("b", 1, 40);
     other.providers = vec![crate::testing::pool_provider("other")];
     let world = TestFleet::new(vec![pool("a", 40, 40), other]);
     let late = Duration::from_secs(60);
-    world.cloud().answer_orders((0..40).map(|_| OrderAnswer::Late(late)));
+    world.cloud().script_launches((0..40).map(|_| LaunchResponse::Late(late)));
     let provisioner = Provisioner::new(Arc::clone(&world.providers));
     let leader = world.leader(NAME);
     let running = tokio::spawn(async move {
@@ -269,7 +273,7 @@ async fn a_cloud_that_hangs_holds_up_nobody_else() {
         provisioner.reconcile(&leader).await
     });
     world.advance(1).await;
-    assert_eq!(world.cloud().take_calls().len(), 32, "one provider's share");
+    assert_eq!(world.cloud().take_calls().len(), 32, "the provider's concurrency limit");
     assert_eq!(world.fleet().pool_counts("b").pending_registration, 1);
     let target = 3;
     let scale = ScalePool { pool: "b".to_owned(), target, hold_until_ms: 0, ..Default::default() };
@@ -281,9 +285,8 @@ async fn a_cloud_that_hangs_holds_up_nobody_else() {
     running.abort();
 }
 
-/// Without it a provider that gives two orders one machine would be asked as fast as it answers.
 #[tokio::test(flavor = "current_thread")]
-async fn an_answer_that_cannot_be_recorded_is_not_asked_for_at_once() {
+async fn launch_is_retried_with_backoff_if_response_cannot_be_recorded() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.order("i1", "a");
     world.group.group.fault([LocalFault::Refuse]);
@@ -296,16 +299,15 @@ async fn an_answer_that_cannot_be_recorded_is_not_asked_for_at_once() {
     assert_eq!(states(&world), ["pending_registration"]);
 }
 
-/// Without it an idle leader would look every second at what does not change, or a hold would be lifted late.
 #[tokio::test(flavor = "current_thread")]
-async fn it_looks_often_while_something_waits() {
+async fn provisioner_polls_faster_while_launches_are_pending() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     let provisioner = Provisioner::new(Arc::clone(&world.providers));
     let period = || provisioner.period(&world.fleet(), world.now_ms());
     assert_eq!(period(), IDLE_PERIOD);
     world.order("i1", "a");
     assert_eq!(period(), BUSY_PERIOD);
-    let hold = HoldPool { pool: "a".to_owned(), reason: "sold out".to_owned() };
+    let hold = HoldPool { pool: "a".to_owned(), reason: "no capacity".to_owned() };
     world.accept(Kind::HoldPool(hold));
     world.accept(Kind::RecordPurchase(RecordPurchase {
         instance_id: "i1".to_owned(),
@@ -319,10 +321,10 @@ async fn it_looks_often_while_something_waits() {
     assert_eq!(period(), BUSY_PERIOD);
 }
 
-/// Without it `strategy: cost` and `availability` would be the order of the file under another name.
 #[tokio::test(flavor = "current_thread")]
-async fn prices_and_availability_choose_the_provider() {
-    // What `cloud` and `other` offer, and who is asked.
+async fn cost_and_availability_strategies_choose_provider_by_offering() {
+    // Each row has the strategy, the price and availability at `cloud` and at `other`, and the
+    // expected provider.
     let table = [
         ("cost", (3.0, true), (2.0, true), "other"),
         ("cost", (2.0, true), (3.0, true), "cloud"),

@@ -1,4 +1,4 @@
-//! From a pool's wish for one more machine to an order that names everything.
+//! Chooses the provider, region and zone for a pool's next instance, and builds the launch request.
 
 use std::collections::BTreeMap;
 
@@ -14,26 +14,27 @@ use navarch_provider::{
 
 use crate::{Providers, cloud::offerings::Offering, provisioning::placement_state::PlacementState};
 
-/// Orders without an answer that a provider may have, for each that it is asked at once.
-const OPEN_ORDERS: usize = 4;
+/// Maximum number of pending launch requests per pool and provider, as a multiple of the provider's
+/// concurrency limit.
+const PENDING_LAUNCHES_PER_CALL: usize = 4;
 
-/// Where machines can be rented now.
+/// Decides where instances can currently be launched.
 pub(crate) struct PurchasePlanner<'a> {
     pub(crate) fleet: &'a FleetState,
     pub(crate) providers: &'a Providers,
     pub(crate) now: LogTime,
-    /// What providers say of a pool's orders that have no clear answer.
+    /// The repeated provider error for each pool that has unconfirmed launch requests.
     complaints: BTreeMap<&'a str, &'a str>,
 }
 
-/// One place where the next machine of a pool can be rented.
+/// A candidate location for a pool's next instance.
 struct Placement<'a> {
     provider: &'a PoolProvider,
     region: String,
     zone: String,
-    /// As the pool's machines there are known: one of the spot market says so.
+    /// The instance type as the fleet records it, which includes a marker for spot instances.
     instance_type: String,
-    /// The provider's own name of it.
+    /// The provider's name for the instance type.
     ordered_type: String,
 }
 
@@ -46,7 +47,7 @@ impl Placement<'_> {
         })
     }
 
-    /// The same as the fleet knows it; none: no order of it would be accepted.
+    /// Returns this placement's key for launch failures, or `None` if the provider name is invalid.
     fn launch(&self) -> Option<LaunchPlace> {
         Some(LaunchPlace {
             provider: ProviderName::new(&self.provider.name).ok()?,
@@ -58,45 +59,47 @@ impl Placement<'_> {
 }
 
 impl<'a> PurchasePlanner<'a> {
-    /// A planner for a fleet as it stands.
+    /// Creates a planner for the given fleet state.
     pub(crate) fn new((fleet, providers): (&'a FleetState, &'a Providers), now: LogTime) -> Self {
         Self { fleet, providers, now, complaints: BTreeMap::new() }
     }
 
-    /// The same, which tells people what providers say of open orders.
-    pub(crate) fn told(self, complaints: &BTreeMap<&'a str, &'a str>) -> Self {
+    /// Adds the provider errors of unconfirmed launch requests, for use as hold reasons.
+    pub(crate) fn with_launch_errors(self, complaints: &BTreeMap<&'a str, &'a str>) -> Self {
         Self { complaints: complaints.clone(), ..self }
     }
 
-    /// Why a pool's orders have no clear answer; empty: they have, or are new.
+    /// Returns the repeated provider error of the pool's unconfirmed launch requests, or an empty
+    /// string.
     pub(crate) fn complaint(&self, pool: &str) -> String {
         self.complaints.get(pool).map(|text| (*text).to_owned()).unwrap_or_default()
     }
 
-    /// Whether a provider may restart a machine, as far as is known.
+    /// Returns whether `provider` supports restarting machines, as far as is known.
     pub(crate) fn restarts_machines(&self, provider: &str) -> bool {
         self.providers.get(self.fleet, provider).is_ok_and(|provider| provider.may_restart())
     }
 
-    /// Whether a provider has as many orders of a pool to answer as it can take soon: further ones are logged later, so that they
-    /// can still be called off.
+    /// Returns whether a pool has reached its limit of pending launch requests at `provider`.
+    /// Further requests are deferred, so that they can still be cancelled cheaply.
     pub(crate) fn is_busy(&self, provider: &str, open: u32) -> bool {
         let at_once = self.providers.get(self.fleet, provider).map_or(1, |one| one.at_once);
-        open as usize >= at_once.saturating_mul(OPEN_ORDERS)
+        open as usize >= at_once.saturating_mul(PENDING_LAUNCHES_PER_CALL)
     }
 }
 
 impl PurchasePlanner<'_> {
-    /// The order for one more machine of `pool`, or why none can be made now.
+    /// Builds the launch request for one more instance of `pool`, or returns why none is possible
+    /// now.
     pub(crate) fn order(
         &self,
         pool: &PoolSpec,
         instance_id: &str,
         placement: &mut PlacementState<'_>,
     ) -> Result<RequestInstance, String> {
-        let place = self.choose(pool, placement)?;
-        placement.ordered(&place.provider.name, &place.instance_type, &place.zone);
-        if let Some(launch) = place.launch()
+        let location = self.choose(pool, placement)?;
+        placement.ordered(&location.provider.name, &location.instance_type, &location.zone);
+        if let Some(launch) = location.launch()
             && self.fleet.launch_failures(&pool.name, &launch).is_some()
         {
             placement.tried.push(launch);
@@ -105,38 +108,39 @@ impl PurchasePlanner<'_> {
         labels.insert(labels::CLUSTER.to_owned(), self.providers.cluster_id().to_owned());
         labels.insert(labels::POOL.to_owned(), pool.name.clone());
         labels.insert(labels::INSTANCE.to_owned(), instance_id.to_owned());
-        labels.insert(labels::PROVIDER.to_owned(), place.provider.name.clone());
+        labels.insert(labels::PROVIDER.to_owned(), location.provider.name.clone());
         if self.fleet.restored_ms() > 0 {
             labels.insert(labels::RESTORED.to_owned(), self.fleet.restored_ms().to_string());
         }
-        let provider = self.fleet.provider_spec(&place.provider.name);
+        let provider = self.fleet.provider_spec(&location.provider.name);
         let user_data = match provider {
             Some(provider) => self.providers.user_data((pool, provider), instance_id)?,
             None => String::new(),
         };
         let spec = OrderSpec {
             name: instance_id.to_owned(),
-            instance_type: place.ordered_type,
-            region: place.region.clone(),
-            zone: place.zone.clone(),
+            instance_type: location.ordered_type,
+            region: location.region.clone(),
+            zone: location.zone.clone(),
             ssh_keys: pool.ssh_keys.clone(),
             labels,
             user_data,
         };
-        let market = match place.provider.market.as_str() {
-            // Some are rented on demand all the same.
-            "spot" if !is_spot(&place.instance_type) => String::new(),
+        let market = match location.provider.market.as_str() {
+            // A spot entry can also launch on-demand instances, whose requests must not name the
+            // spot market.
+            "spot" if !is_spot(&location.instance_type) => String::new(),
             market => market.to_owned(),
         };
-        let reservation = place.provider.reservation.clone();
+        let reservation = location.provider.reservation.clone();
         let terms = OrderTerms { spec, market, reservation };
         Ok(RequestInstance {
             instance_id: instance_id.to_owned(),
             pool: pool.name.clone(),
-            provider: place.provider.name.clone(),
-            region: place.region,
-            zone: place.zone,
-            instance_type: place.instance_type,
+            provider: location.provider.name.clone(),
+            region: location.region,
+            zone: location.zone,
+            instance_type: location.instance_type,
             request_body: terms.request_body(),
             reason: format!("pool {} is below its target", pool.name),
             within_target: !planted::is(Bug::CountOnlyRegistered),
@@ -144,8 +148,8 @@ impl PurchasePlanner<'_> {
         })
     }
 
-    /// The first place, in the order of the pool's strategy, that can be asked and is not backing off. Each
-    /// is the fallback of the one before.
+    /// Returns the first location, ranked by the pool's strategy, whose provider is usable and that
+    /// is not backing off.
     fn choose<'p>(
         &self,
         pool: &'p PoolSpec,
@@ -159,11 +163,11 @@ impl PurchasePlanner<'_> {
         let candidates: Vec<Candidate> = pool.providers.iter().map(candidate).collect();
         let mut reasons = Vec::new();
         for index in rank(strategy, &candidates, placement.count) {
-            match self.places(pool, &pool.providers[index], placement) {
-                Ok(places) => {
-                    for place in places {
-                        match self.held(pool, &place, placement) {
-                            None => return Ok(place),
+            match self.locations(pool, &pool.providers[index], placement) {
+                Ok(locations) => {
+                    for location in locations {
+                        match self.held(pool, &location, placement) {
+                            None => return Ok(location),
                             Some(reason) => reasons.push(reason),
                         }
                     }
@@ -188,44 +192,47 @@ impl PurchasePlanner<'_> {
         Candidate { priority: entry.priority, weight: entry.weight, price_per_hour, available }
     }
 
-    /// Whether every provider of a pool says that it has no machine, so that one can be had only in the place of another.
+    /// Returns whether all of the pool's locations are out of capacity, so that a replacement is
+    /// possible only after terminating the old machine.
     pub(crate) fn is_sold_out(&self, pool: &PoolSpec, placement: &PlacementState<'_>) -> bool {
-        let places = pool.providers.iter().map(|entry| self.places(pool, entry, placement));
-        let places: Vec<_> = places.filter_map(Result::ok).flatten().collect();
-        let sold_out = |place: &Placement<'_>| {
-            place.backoff_key().is_some_and(|key| self.fleet.is_sold_out(&key, self.now))
+        let locations = pool.providers.iter().map(|entry| self.locations(pool, entry, placement));
+        let locations: Vec<_> = locations.filter_map(Result::ok).flatten().collect();
+        let out_of_capacity = |location: &Placement<'_>| {
+            location.backoff_key().is_some_and(|key| self.fleet.is_sold_out(&key, self.now))
         };
-        !places.is_empty() && places.iter().all(sold_out)
+        !locations.is_empty() && locations.iter().all(out_of_capacity)
     }
 
-    /// Why nothing is ordered in a place at present; none: it is.
+    /// Returns why launches at a location are on hold, or `None` if they are allowed.
     fn held(
         &self,
         pool: &PoolSpec,
-        place: &Placement<'_>,
+        location: &Placement<'_>,
         placement: &PlacementState<'_>,
     ) -> Option<String> {
-        if let Some(key) = place.backoff_key().filter(|_| self.backs_off(place)) {
+        if let Some(key) = location.backoff_key().filter(|_| self.backs_off(location)) {
             let words = self.fleet.last_refusal(&key);
             let words = words.map(|words| format!(": {words}")).unwrap_or_default();
             return Some(format!("{} does not sell {key} now{words}", key.provider));
         }
-        let launch = place.launch()?;
+        let launch = location.launch()?;
         if placement.tried.contains(&launch) {
             return Some(format!("one machine is tried first ({launch}): others never served"));
         }
         self.fleet.launch_hold(&pool.name, &launch, self.now)
     }
 
-    fn backs_off(&self, place: &Placement<'_>) -> bool {
-        // A name that is no provider's name is refused with the order, in words.
-        let Some(key) = place.backoff_key() else { return false };
-        // Not the state's own time, which stands still while nothing is proposed.
+    fn backs_off(&self, location: &Placement<'_>) -> bool {
+        // An invalid provider name is reported later, when the launch request is rejected.
+        let Some(key) = location.backoff_key() else { return false };
+        // `self.now` is used because the state's log time does not advance while nothing is
+        // proposed.
         self.fleet.backoff(&key).is_some_and(|backoff| backoff.until > self.now)
     }
 
-    /// The places of one provider: its regions in their order, in the zone that has the fewest machines.
-    fn places<'p>(
+    /// Returns one provider's candidate locations: its regions in configured order, each with the
+    /// zone that has the fewest instances.
+    fn locations<'p>(
         &self,
         pool: &PoolSpec,
         entry: &'p PoolProvider,
@@ -247,8 +254,8 @@ impl PurchasePlanner<'_> {
         let types = known_types(entry, ordered_type, placement.on_demand(&entry.name));
         let regions = regions(pool, entry, spec);
         let zones = regions.iter().filter_map(|region| {
-            let sold = || provider.zones(ordered_type, region);
-            Some((region, placement.zone_in(region, (pool, spec), sold)?))
+            let offered = || provider.zones(ordered_type, region);
+            Some((region, placement.zone_in(region, (pool, spec), offered)?))
         });
         let zones: Vec<_> = zones.collect();
         if zones.is_empty() {
@@ -259,14 +266,14 @@ impl PurchasePlanner<'_> {
                 false => format!("none of the pool's zones is in {regions} of {name}"),
             });
         }
-        let place = |(instance_type, (region, zone)): (&String, &(&String, String))| Placement {
+        let location = |(instance_type, (region, zone)): (&String, &(&String, String))| Placement {
             provider: entry,
             region: (*region).clone(),
             zone: zone.clone(),
             instance_type: instance_type.clone(),
             ordered_type: ordered_type.to_owned(),
         };
-        let places = types.iter().flat_map(|one| zones.iter().map(move |zone| (one, zone)));
-        Ok(places.map(place).collect())
+        let locations = types.iter().flat_map(|one| zones.iter().map(move |zone| (one, zone)));
+        Ok(locations.map(location).collect())
     }
 }

@@ -1,4 +1,5 @@
-//! What pools lack, as orders to log; pure but for the ids.
+//! Plans launch requests for pools that are below their target. Planning is pure, apart from
+//! generating instance IDs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,31 +18,32 @@ pub(crate) use crate::provisioning::{
     placement_state::PlacementState, purchase_planner::PurchasePlanner,
 };
 
-/// Orders that one pass logs at most; the next pass goes on.
-const ORDERS_PER_PASS: usize = 256;
+/// Maximum number of launch requests per pass. The next pass plans the rest.
+const LAUNCHES_PER_PASS: usize = 256;
 
-/// Bytes of a reason at most; below what a record holds.
+/// Maximum length of a hold reason in bytes, which is below the limit of a pool record.
 const LONGEST_REASON: usize = 500;
 
-/// Why nothing is done for a pool that an operator froze.
+/// The hold reason for a paused pool.
 pub(crate) const PAUSED: &str = "an operator paused the pool";
 
-/// Why a pool that is in trouble does not grow.
+/// The hold reason for a pool whose breaker is open.
 const STOPPED: &str =
     "a breaker is open: until it closes, the pool is only brought back to its minimum";
 
-/// Why a pool that has as many machines as it may is not bought for yet.
+/// The hold reason for a pool whose instances, including terminating ones, have reached
+/// `max_nodes`.
 const FULL: &str = "as many machines as max_nodes allows are not known to be gone";
 
-/// The orders of every pool whose size is below its target, as far as its maximum leaves room, and for each
-/// pool why nothing is bought for it, or that this no longer holds. Size counts what is booting and what is
-/// merely ordered, so that nothing is bought twice while machines boot.
+/// Plans launch requests for every pool below its target, within its maximum, and updates each
+/// pool's hold reason. A pool's size includes requested and booting instances, so that none is
+/// launched twice.
 pub(crate) fn plan(planner: &PurchasePlanner<'_>, mut new_id: impl FnMut() -> String) -> Vec<Kind> {
     let Some(spec) = planner.fleet.spec() else { return Vec::new() };
     let short = spec.pools.iter().filter(|pool| missing(planner.fleet, pool) > 0).count();
     let mut open = open_orders(planner.fleet);
-    // A large pool must not keep the others waiting.
-    let share = (ORDERS_PER_PASS / short.max(1)).max(1);
+    // The per-pass limit is split between pools, so that a large pool does not starve the others.
+    let share = (LAUNCHES_PER_PASS / short.max(1)).max(1);
     let plan_pool = |pool| {
         let (mut steps, mut held) = orders(planner, pool, (share, &mut open), &mut new_id);
         if held.is_empty() {
@@ -54,7 +56,8 @@ pub(crate) fn plan(planner: &PurchasePlanner<'_>, mut new_id: impl FnMut() -> St
     spec.pools.iter().flat_map(plan_pool).collect()
 }
 
-/// Providers of pools below their targets, where what they offer decides which comes first, or in which zone.
+/// Returns the providers whose offerings are needed to choose a provider or zone for a pool below
+/// its target.
 pub(crate) fn offers_wanted(fleet: &FleetState) -> BTreeSet<&str> {
     let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
     let mut wanted = BTreeSet::new();
@@ -68,12 +71,12 @@ pub(crate) fn offers_wanted(fleet: &FleetState) -> BTreeSet<&str> {
     wanted
 }
 
-/// Whether any pool is below its target.
+/// Returns whether any pool is below its target.
 pub(crate) fn is_any(fleet: &FleetState) -> bool {
     fleet.spec().is_some_and(|spec| spec.pools.iter().any(|pool| missing(fleet, pool) > 0))
 }
 
-/// How many machines a pool lacks.
+/// Returns how many instances a pool is short of its target.
 fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     let target = fleet.pool(&spec.name).map_or(0, |pool| fleet.wanted_size(pool));
     let counts = fleet.pool_counts(&spec.name);
@@ -81,18 +84,20 @@ fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     target.saturating_sub(size)
 }
 
-/// How many machines a pool has above its target. One that is being replaced and its replacement count once.
+/// Returns how many instances a pool has above its target. An instance and its replacement count as
+/// one.
 pub(crate) fn above_target(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     let target = fleet.pool(&spec.name).map_or(0, |pool| fleet.wanted_size(pool));
     fleet.pool_counts(&spec.name).size().saturating_sub(target)
 }
 
-/// How many machines may be bought without taking the occupancy above the maximum.
+/// Returns how many instances can be launched before occupancy exceeds `max_nodes`.
 fn room(counts: PoolCounts, spec: &PoolSpec) -> u32 {
     spec.max_nodes.saturating_sub(counts.occupancy())
 }
 
-/// At most `limit` orders, and why there are not as many as the pool lacks; empty: nothing holds it.
+/// Plans up to `limit` launch requests for a pool. Also returns the hold reason, which is empty if
+/// nothing blocks launches.
 fn orders(
     planner: &PurchasePlanner<'_>,
     pool: &PoolSpec,
@@ -103,7 +108,7 @@ fn orders(
     if missing > 0 && planner.fleet.pool(&pool.name).is_some_and(|pool| pool.paused) {
         return (Vec::new(), PAUSED.to_owned());
     }
-    // The way back to the minimum is open.
+    // An open breaker still allows launches up to the pool's minimum.
     let to_minimum = pool.min_nodes.saturating_sub(planner.fleet.pool_counts(&pool.name).size());
     if missing > to_minimum && planner.fleet.pool_stopped_by(&pool.name, planner.now).is_some() {
         missing = to_minimum;
@@ -150,7 +155,7 @@ fn orders(
     (orders, held)
 }
 
-/// Orders without an answer, by pool and provider.
+/// Counts the pending launch requests by pool and provider.
 fn open_orders(fleet: &FleetState) -> BTreeMap<(String, String), u32> {
     let mut open = BTreeMap::new();
     for order in fleet.instances_in_state(InstanceState::Provisioning) {
@@ -159,7 +164,7 @@ fn open_orders(fleet: &FleetState) -> BTreeMap<(String, String), u32> {
     open
 }
 
-/// Why a pool that keeps losing machines has to wait.
+/// Returns the hold reason for a pool that has reached its hourly limit of replacement launches.
 fn used_up(pool: &str) -> String {
     format!(
         "it has bought as many machines again as it may within an hour (max_repurchases_per_hour); look why they \
@@ -167,34 +172,36 @@ fn used_up(pool: &str) -> String {
     )
 }
 
-/// Lets a pool order freely again where a machine serves after others that never did.
+/// Returns proposals that clear a pool's launch backoff in each location where an instance has
+/// since become ready.
 fn serving(planner: &PurchasePlanner<'_>, spec: &PoolSpec) -> Vec<Kind> {
     let failures = planner.fleet.pool(&spec.name).map_or(&[][..], |pool| &pool.launch_failures);
     let retry = |one: &LaunchFailures| {
         let machine = planner.fleet.served_since(&spec.name, one, planner.now)?;
         Some(Kind::RetryPool(RetryPool {
             pool: spec.name.clone(),
-            reason: format!("{} serves", machine.id),
+            reason: format!("{} became ready", machine.id),
             instance_id: machine.id.to_string(),
         }))
     };
     failures.iter().filter_map(retry).collect()
 }
 
-/// Notes why nothing is bought for a pool, once a reason, and that it is bought for again.
+/// Returns the proposal that sets or clears a pool's hold reason, if the reason has changed.
 fn hold(fleet: &FleetState, pool: &PoolSpec, reason: String) -> Option<Kind> {
-    let reason = as_noted(reason);
+    let reason = truncate_reason(reason);
     let noted = &fleet.pool(&pool.name)?.held_reason;
     (**noted != *reason).then(|| Kind::HoldPool(HoldPool { pool: pool.name.clone(), reason }))
 }
 
-/// A reason as a pool's record takes it. Uncut it would differ from what is noted for ever, and be proposed at each pass.
-pub(crate) fn as_noted(mut reason: String) -> String {
+/// Truncates a reason to fit a pool record. Otherwise it would never equal the stored reason and
+/// would be proposed in every pass.
+pub(crate) fn truncate_reason(mut reason: String) -> String {
     reason.truncate(reason.floor_char_boundary(LONGEST_REASON));
     reason
 }
 
-/// Sorts by time and is never minted twice (UUID v7).
+/// Generates a unique instance ID that sorts by time (UUID v7).
 pub(crate) fn new_instance_id(wall_ms: u64, chance: &SharedRng) -> String {
     let random: [u8; 10] = chance.bytes();
     format!("i-{}", Builder::from_unix_timestamp_millis(wall_ms, &random).into_uuid().simple())

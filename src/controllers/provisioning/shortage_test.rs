@@ -22,9 +22,11 @@ fn planned(world: &TestFleet) -> Vec<String> {
     words(&steps(world))
 }
 
-/// Logs the first planned order, under that id.
-fn place(world: &TestFleet, id: &str) {
-    let Kind::RequestInstance(mut order) = steps(world).remove(0) else { panic!("no order") };
+/// Commits the first planned launch request with the instance ID `id`.
+fn commit_launch(world: &TestFleet, id: &str) {
+    let Kind::RequestInstance(mut order) = steps(world).remove(0) else {
+        panic!("no launch request was planned")
+    };
     order.instance_id = id.to_owned();
     world.accept(Kind::RequestInstance(order));
 }
@@ -42,22 +44,20 @@ fn hold(world: &TestFleet, reason: &str) {
     world.accept(Kind::HoldPool(HoldPool { pool, reason }));
 }
 
-/// Without it a machine would be bought again while it boots, as the original did.
 #[tokio::test(flavor = "current_thread")]
-async fn what_is_ordered_or_boots_counts_as_there() {
+async fn requested_and_booting_instances_count_toward_target() {
     let world = TestFleet::new(vec![pool("a", 4, 8)]);
     assert_eq!(planned(&world), ["order cloud eu"; 4]);
     world.order("i1", "a");
-    world.bought("i2", "a");
+    world.launched("i2", "a");
     world.running("i3", "a");
     assert_eq!(planned(&world), ["order cloud eu"; 1]);
     world.order("i4", "a");
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it machines that are not known to be gone would be paid for beyond the maximum.
 #[tokio::test(flavor = "current_thread")]
-async fn occupancy_never_passes_the_maximum() {
+async fn launches_never_raise_occupancy_above_max_nodes() {
     let world = TestFleet::new(vec![pool("a", 3, 3)]);
     for id in ["i1", "i2", "i3"] {
         world.running(id, "a");
@@ -81,9 +81,8 @@ async fn occupancy_never_passes_the_maximum() {
     assert_eq!(planned(&world), ["order cloud eu".to_owned(), full()]);
 }
 
-/// Without it the journal would repeat a hold every second, or a pool would look held for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_hold_is_noted_once_and_lifted() {
+async fn hold_reason_is_recorded_once_and_then_cleared() {
     let mut held = pool("a", 1, 2);
     held.providers = vec![pool_provider("unknown")];
     let provider = navarch_proto::fleet::ProviderSpec {
@@ -97,21 +96,20 @@ async fn a_hold_is_noted_once_and_lifted() {
     assert_eq!(planned(&world), [r#"hold a "there is no such cloud""#]);
     hold(&world, "there is no such cloud");
     assert_eq!(planned(&world), [""; 0]);
-    // Lifted when it can be bought again...
+    // The hold is cleared when launches become possible again.
     whole.pools[0].providers.push(pool_provider("cloud"));
     let apply = ApplyFleetSpec { spec: Some(whole), ..ApplyFleetSpec::default() };
     world.accept(Kind::ApplyFleetSpec(apply));
     assert_eq!(planned(&world), ["order cloud eu", r#"hold a """#]);
-    // ...and when nothing is missing any more.
+    // The hold is also cleared when the pool reaches its target.
     world.running("i1", "a");
     assert_eq!(planned(&world), [r#"hold a """#]);
     hold(&world, "");
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a long reason, which the record cuts, would be noted again every second.
 #[tokio::test(flavor = "current_thread")]
-async fn a_long_reason_is_noted_once() {
+async fn truncated_hold_reason_is_recorded_only_once() {
     let regions = (0..100).map(|number| format!("region-{number:04}")).collect();
     let provider = PoolProvider { regions, ..pool_provider("cloud") };
     let mut broad = pool("a", 0, 200);
@@ -124,7 +122,7 @@ async fn a_long_reason_is_noted_once() {
         ..Default::default()
     }));
     for number in 0..100 {
-        place(&world, &format!("i{number:03}"));
+        commit_launch(&world, &format!("i{number:03}"));
         fail(&world, &format!("i{number:03}"), FailureKind::Capacity);
     }
     let Kind::HoldPool(noted) = steps(&world).remove(0) else { panic!("not held") };
@@ -133,10 +131,10 @@ async fn a_long_reason_is_noted_once() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a sold-out place would be asked many times a second, or never again: the pause is measured by
-/// the time that passes, not by that of the last entry, which stands still in an idle fleet.
+/// The backoff must use the current log time, because the last entry's time does not advance in an
+/// idle fleet.
 #[tokio::test(flavor = "current_thread")]
-async fn pauses_after_refusals_double_and_end() {
+async fn launch_backoff_doubles_after_each_refusal_and_expires() {
     for kind in [FailureKind::Capacity, FailureKind::Quota, FailureKind::Invalid] {
         let world = TestFleet::new(vec![pool("a", 1, 2)]);
         let held = r#"hold a "cloud does not sell h100-8x in \"eu\" now""#;
@@ -147,7 +145,7 @@ async fn pauses_after_refusals_double_and_end() {
             assert_eq!(planned(&world), [held], "{kind:?}");
             let order = |id: &str| {
                 let Kind::RequestInstance(mut order) = steps_ignoring_pauses(&world) else {
-                    panic!("no order")
+                    panic!("no launch request was planned")
                 };
                 order.instance_id = id.to_owned();
                 Kind::RequestInstance(order)
@@ -161,7 +159,7 @@ async fn pauses_after_refusals_double_and_end() {
     }
 }
 
-/// The order that would be made if nothing paused.
+/// Returns the launch request that would be planned if no backoff applied.
 fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
     let fleet = world.fleet();
     let now = LogTime::from_ms(u64::MAX);
@@ -169,9 +167,8 @@ fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
     plan(&planner, || "i-0".to_owned()).remove(0)
 }
 
-/// Without it one burst of orders to a sold-out cloud would close it for half an hour.
 #[tokio::test(flavor = "current_thread")]
-async fn a_burst_of_refusals_is_one_refusal() {
+async fn concurrent_refusals_count_as_one_for_backoff() {
     let world = TestFleet::new(vec![pool("a", 5, 9)]);
     for number in 0..5 {
         world.order(&format!("i{number}"), "a");
@@ -183,9 +180,8 @@ async fn a_burst_of_refusals_is_one_refusal() {
     assert_eq!(planned(&world), ["order cloud eu"; 5]);
 }
 
-/// Without it a pool would stop at the first provider that cannot deliver.
 #[tokio::test(flavor = "current_thread")]
-async fn each_place_falls_back_to_the_next() {
+async fn refused_launch_falls_back_to_next_region_then_provider() {
     let mut broad = pool("a", 1, 4);
     let regions = vec!["eu".to_owned(), "us".to_owned()];
     broad.providers = vec![
@@ -204,7 +200,7 @@ async fn each_place_falls_back_to_the_next() {
         [("i1", "order cloud eu"), ("i2", "order cloud us"), ("i3", "order other eu")]
     {
         assert_eq!(planned(&world), [expected]);
-        place(&world, id);
+        commit_launch(&world, id);
         fail(&world, id, FailureKind::Capacity);
     }
     assert_eq!(
@@ -215,9 +211,8 @@ async fn each_place_falls_back_to_the_next() {
     );
 }
 
-/// Without it a large pool would keep the others waiting for all of its orders.
 #[tokio::test(flavor = "current_thread")]
-async fn pools_share_a_pass() {
+async fn per_pass_launch_limit_is_shared_between_pools() {
     let world = TestFleet::new(vec![pool("a", 1_000, 1_000), pool("b", 2, 2)]);
     let planned = steps(&world);
     let of = |name: &str| {
@@ -225,12 +220,11 @@ async fn pools_share_a_pass() {
             |step: &&Kind| matches!(step, Kind::RequestInstance(order) if order.pool == name);
         planned.iter().filter(named).count()
     };
-    assert_eq!((of("a"), of("b")), (ORDERS_PER_PASS / 2, 2));
+    assert_eq!((of("a"), of("b")), (LAUNCHES_PER_PASS / 2, 2));
 }
 
-/// Without it a machine could not be found again by what it bears.
 #[tokio::test(flavor = "current_thread")]
-async fn an_order_names_everything() {
+async fn launch_request_contains_zone_and_identifying_labels() {
     let mut zoned = pool("a", 3, 3);
     zoned.zones = vec!["eu-a".to_owned(), "eu-b".to_owned()];
     zoned.labels.insert("team".to_owned(), "red".to_owned());
@@ -252,9 +246,8 @@ async fn an_order_names_everything() {
     );
 }
 
-/// Without it the machines of a pool would end up in one zone, which may fail as a whole.
 #[tokio::test(flavor = "current_thread")]
-async fn machines_are_spread_over_zones() {
+async fn launches_go_to_zone_with_fewest_instances() {
     let mut zoned = pool("a", 0, 9);
     zoned.zones = ["eu-a", "eu-b", "eu-c"].map(str::to_owned).to_vec();
     let world = TestFleet::new(vec![zoned]);
@@ -287,9 +280,8 @@ async fn machines_are_spread_over_zones() {
     assert_eq!(zones(&world), ["eu-b", "eu-b", "eu-c", "eu-a"]);
 }
 
-/// Without it a pool would ask a zone that is sold out, or gone, for ever: it has the fewest machines.
 #[tokio::test(flavor = "current_thread")]
-async fn a_zone_that_refused_comes_after_the_others() {
+async fn zone_that_refused_a_launch_is_ranked_last() {
     let mut zoned = pool("a", 2, 9);
     zoned.zones = ["eu-a", "eu-b"].map(str::to_owned).to_vec();
     let world = TestFleet::new(vec![zoned]);
@@ -297,23 +289,27 @@ async fn a_zone_that_refused_comes_after_the_others() {
         Some(Kind::RequestInstance(order)) => order.zone,
         other => panic!("{other:?}"),
     };
-    place(&world, "i1");
+    commit_launch(&world, "i1");
     fail(&world, "i1", FailureKind::Capacity);
     world.advance(31).await;
     assert_eq!(zone_of(&world), "eu-b");
-    place(&world, "i2");
-    assert_eq!(zone_of(&world), "eu-b", "though it has more machines");
+    commit_launch(&world, "i2");
+    assert_eq!(zone_of(&world), "eu-b", "eu-b is preferred although it has more instances");
     fail(&world, "i2", FailureKind::Quota);
     world.advance(61).await;
     assert_eq!(zone_of(&world), "eu-a", "both refused");
-    place(&world, "i3");
+    commit_launch(&world, "i3");
     world.accept(Kind::RecordPurchase(navarch_proto::fleet::RecordPurchase {
         instance_id: "i3".to_owned(),
         provider_ref: "m-i3".to_owned(),
         zone: "eu-a".to_owned(),
         ..Default::default()
     }));
-    assert_eq!(zone_of(&world), "eu-a", "it sells again");
+    assert_eq!(zone_of(&world), "eu-a", "a launch in eu-a has succeeded again");
     world.advance(1_800).await;
-    assert_eq!(zone_of(&world), "eu-b", "that was long ago: the one with fewer machines");
+    assert_eq!(
+        zone_of(&world),
+        "eu-b",
+        "the refusal has expired, so the zone with fewer instances wins"
+    );
 }

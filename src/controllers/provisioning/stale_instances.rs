@@ -10,7 +10,7 @@ use navarch_store::{
 
 use super::{
     boot_watch::{Boot, BootWatch},
-    order_answer::record_boot,
+    launch_response::record_boot,
 };
 use crate::{
     Providers,
@@ -19,10 +19,11 @@ use crate::{
 };
 
 const NAME: &str = "stale-instances";
-/// However near the next deadline is.
+/// Minimum interval between passes, even if a deadline is nearer.
 const SHORTEST_PERIOD_MS: u64 = 1_000;
 
-/// Fails launched machines that do not boot, or whose agent does not register. Their termination follows.
+/// The controller that fails instances whose machine does not boot or whose agent does not
+/// register. The terminator then terminates them.
 pub(crate) struct StaleInstances {
     liveness: Arc<Liveness>,
     boot_watch: BootWatch,
@@ -40,17 +41,18 @@ impl StaleInstances {
         }
     }
 
-    /// The same, which waits for machines that `set_ups` names.
+    /// Makes the controller wait for machines whose setup is still in progress.
     pub(crate) fn aware_of(self, set_ups: SetUps) -> Self {
         Self { set_ups, ..self }
     }
 
-    /// The same, which keeps machines on which a scheduler runs work.
-    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
+    /// Makes the controller keep machines on which a scheduler is running work.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 
-    /// When an instance fails, in milliseconds of `LogTime`; none: its set-up is under way, which has its own limits.
+    /// Returns the log time at which the instance fails, or `None` while its setup, which has
+    /// separate timeouts, is running.
     fn deadline_ms(&self, fleet: &FleetState, instance: &Instance) -> Option<u64> {
         let settings = fleet.settings();
         let (launched_ms, timeout_ms) =
@@ -61,18 +63,20 @@ impl StaleInstances {
                 (Some(Progress::Done { at_ms }), _)
                 | (_, Boot::Running(at_ms) | Boot::Gone(at_ms)) => (at_ms, timeout_ms),
                 (_, Boot::Booting) => (launched_ms, fleet.boot_timeout_ms(instance)),
-                // It may have booted at the last moment.
+                // The registration timeout is added because the machine may have finished booting
+                // just before the boot timeout.
                 (_, Boot::Unknown(_)) => {
                     (launched_ms, fleet.boot_timeout_ms(instance).saturating_add(timeout_ms))
                 }
             };
-        // An agent may have tried to register while there was no leader.
+        // A new leader allows a grace period, because an agent may have tried to register while
+        // there was no leader.
         let opened_ms = self.liveness.session_opened_ms();
         let grace_ends_ms = opened_ms.saturating_add(settings.heartbeat_timeout_ms);
         Some(since_ms.saturating_add(limit_ms).max(grace_ends_ms))
     }
 
-    /// Why an instance fails whose deadline has passed.
+    /// Returns the failure reason for an instance whose deadline has passed.
     fn reason(&self, fleet: &FleetState, instance: &Instance) -> String {
         let provider = &instance.provider;
         let timeout_s = fleet.settings().registration_timeout_ms / 1_000;
@@ -104,12 +108,13 @@ impl StaleInstances {
         }
     }
 
-    /// Why a machine is kept although its deadline has passed: there is a sign that it is in use.
+    /// Returns evidence that an overdue instance's machine is in use and must be kept, if there is
+    /// any.
     fn in_use(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> Option<String> {
         let machine = instance.provider_ref.as_ref()?.as_str();
         let namesake = fleet.node(machine).filter(|node| {
             node.instance_id.is_none()
-                && self.liveness.is_heard(fleet.settings(), node.number, now_ms)
+                && self.liveness.is_live(fleet.settings(), node.number, now_ms)
         });
         if let Some(node) = namesake.map(|node| &node.id) {
             return Some(format!(
@@ -153,7 +158,7 @@ impl Controller for StaleInstances {
     }
 
     fn period(&self, fleet: &FleetState, now_ms: u64) -> Duration {
-        // The configured interval is the longest; a deadline that comes before it is met on time.
+        // The configured interval is an upper bound. An earlier deadline shortens the period.
         let interval_ms = fleet.settings().stale_check_interval_ms;
         let pending = fleet.instances_in_state(InstanceState::PendingRegistration);
         let deadlines = pending.filter_map(|instance| self.deadline_ms(fleet, instance));
@@ -163,7 +168,7 @@ impl Controller for StaleInstances {
     }
 
     fn wakes_on(&self) -> &'static [&'static str] {
-        // It may bear a deadline that comes before everything known so far.
+        // These events can introduce a deadline that is earlier than all known ones.
         &["instance-bought", "instance-booted"]
     }
 
@@ -171,7 +176,7 @@ impl Controller for StaleInstances {
         let mut report = Report::default();
         self.boot_watch.poll(leader).await;
         let steps = self.plan(&leader.view().fleet, leader.now_ms(), &mut report);
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

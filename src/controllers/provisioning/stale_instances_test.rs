@@ -4,24 +4,25 @@ use navarch_provider::{Machine, MachineState, labels};
 use super::*;
 use crate::{
     provisioning::provisioner::Provisioner,
-    testing::{Call, OrderAnswer, TestFleet, machine, pool, pool_provider, spec},
+    testing::{Call, LaunchResponse, TestFleet, machine, pool, pool_provider, spec},
 };
 
 fn controller(world: &TestFleet) -> StaleInstances {
     StaleInstances::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
 }
 
-/// A fleet at `level` with the launched instance `i1`.
+/// Returns a fleet at feature level `level` with the launched instance `i1`.
 fn launched(pool: PoolSpec, level: u32) -> TestFleet {
     let world = TestFleet::new(vec![pool]);
     world.raise_level_to(level);
-    world.bought("i1", "a");
+    world.launched("i1", "a");
     world
 }
 
-/// Runs one pass a minute, in which the provider reports `state(minute)`. Returns the minute in which `i1` failed, and the reason.
+/// Runs one pass per minute while the provider reports `state(minute)`. Returns the minute in which
+/// `i1` failed, and the reason.
 async fn failure(world: &TestFleet, state: impl Fn(u64) -> Option<MachineState>) -> (u64, String) {
-    world.cloud().answer_sights((1..=300).map(state));
+    world.cloud().script_lookups((1..=300).map(state));
     let mut controller = controller(world);
     for minute in 1..=300 {
         world.advance(60).await;
@@ -31,7 +32,7 @@ async fn failure(world: &TestFleet, state: impl Fn(u64) -> Option<MachineState>)
             return (minute, instance.status_message.to_string());
         }
     }
-    panic!("it never failed");
+    panic!("the instance never failed");
 }
 
 fn boots_for(minutes: u64) -> impl Fn(u64) -> Option<MachineState> {
@@ -41,7 +42,7 @@ fn boots_for(minutes: u64) -> impl Fn(u64) -> Option<MachineState> {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn the_registration_timeout_starts_when_the_machine_runs() {
+async fn registration_timeout_starts_when_machine_is_running() {
     for level in [0, 1, 2] {
         let world = launched(pool("a", 0, 5), level);
         world.running("i2", "a");
@@ -54,9 +55,10 @@ async fn the_registration_timeout_starts_when_the_machine_runs() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn booting_has_its_own_limit() {
+async fn machine_that_keeps_booting_fails_at_boot_timeout() {
     let flex = PoolProvider { market: "flex".to_owned(), ..pool_provider("cloud") };
-    // The provider entry, `boot_timeout` and `registration_timeout` in minutes, and the limit.
+    // Each row has the provider entry, then `boot_timeout`, `registration_timeout` and the expected
+    // limit in minutes.
     for (entry, boot, registration, expected) in [
         (pool_provider("cloud"), 0, 0, 45),
         (pool_provider("cloud"), 5, 0, 5),
@@ -68,7 +70,7 @@ async fn booting_has_its_own_limit() {
         settings.boot_timeout_ms = boot * 60_000;
         settings.registration_timeout_ms = registration * 60_000;
         let world = TestFleet::with_spec(spec);
-        world.bought("i1", "a");
+        world.launched("i1", "a");
         let (minute, reason) = failure(&world, boots_for(u64::MAX)).await;
         assert_eq!(minute, expected);
         assert!(reason.contains("still reports it as booting"), "{reason}");
@@ -87,11 +89,11 @@ async fn one_spurious_not_found_does_not_fail_a_booting_machine() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_runs_at_launch_fails_exactly_at_the_timeout() {
+async fn machine_running_at_launch_fails_exactly_at_registration_timeout() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.raise_level_to(2);
     world.order("i1", "a");
-    world.cloud().answer_orders([OrderAnswer::Sold(MachineState::Running)]);
+    world.cloud().script_launches([LaunchResponse::Launched(MachineState::Running)]);
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
     world.advance(599).await;
     assert_eq!(world.reconcile(&mut controller(&world)).steps, 0);
@@ -100,7 +102,7 @@ async fn a_machine_that_runs_at_launch_fails_exactly_at_the_timeout() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_adds_one_grace_period_and_keeps_the_deadline() {
+async fn new_leader_keeps_registration_deadline_but_adds_grace_period() {
     for (failover_s, stale_s) in [(300, 600), (580, 610), (700, 730)] {
         let mut world = launched(pool("a", 0, 5), 2);
         world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
@@ -118,7 +120,7 @@ async fn many_booting_machines_are_polled_with_one_listing() {
     let world = TestFleet::new(vec![pool("a", 40, 50)]);
     world.raise_level_to(2);
     let listed = (0..40).map(|number| {
-        world.bought(&format!("i{number}"), "a");
+        world.launched(&format!("i{number}"), "a");
         let labels = [(labels::CLUSTER.to_owned(), "cluster-1".to_owned())].into();
         let state = if number < 30 { MachineState::Provisioning } else { MachineState::Running };
         Machine { labels, ..machine(&format!("m-i{number}"), state) }
@@ -126,6 +128,6 @@ async fn many_booting_machines_are_polled_with_one_listing() {
     world.cloud().list_from_now(listed.collect());
     world.advance(60).await;
     world.reconcile(&mut controller(&world));
-    assert_eq!(world.cloud().take_calls(), Vec::<Call>::new(), "none is read by id");
+    assert_eq!(world.cloud().take_calls(), Vec::<Call>::new(), "no machine may be read by ID");
     assert_eq!(world.events("instance-booted").len(), 10);
 }

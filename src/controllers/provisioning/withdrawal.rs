@@ -1,4 +1,4 @@
-//! Open launch requests that their pool no longer needs.
+//! Withdraws pending launch requests that their pool no longer needs.
 
 use std::{cmp::Reverse, sync::Arc};
 
@@ -6,12 +6,12 @@ use navarch_fleet::{FleetState, Instance, InstanceState, Pool};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::observes;
 
-use super::sent_orders::SentOrders;
+use super::sent_launches::SentLaunches;
 
-/// Closes the unneeded launch requests that no provider has received.
-pub(crate) fn withdraw(fleet: &FleetState, sent: &SentOrders) -> Vec<Kind> {
+/// Returns proposals that fail the unneeded launch requests that no provider has accepted.
+pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
     let fail = |(order, reason): (&Arc<Instance>, &str)| {
-        // Release 0.1.0 does not know `Withdrawn`.
+        // Feature level 0 uses `LaunchTimeout`, because release 0.1.0 does not know `Withdrawn`.
         let kind =
             if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
         Kind::FailInstance(FailInstance {
@@ -26,10 +26,10 @@ pub(crate) fn withdraw(fleet: &FleetState, sent: &SentOrders) -> Vec<Kind> {
     unneeded.filter(|(order, _)| sent.withdraw(fleet, order)).map(fail).collect()
 }
 
-/// The unneeded launch requests of all pools, each with the reason.
+/// Returns the unneeded launch requests of all pools, each with a reason.
 pub(super) fn unneeded<'a>(
     fleet: &'a FleetState,
-    sent: &SentOrders,
+    sent: &SentLaunches,
 ) -> Vec<(&'a Arc<Instance>, &'static str)> {
     if fleet.instance_count_in_state(InstanceState::Provisioning) == 0 {
         return Vec::new();
@@ -37,8 +37,8 @@ pub(super) fn unneeded<'a>(
     fleet.pools().flat_map(|pool| unneeded_in(fleet, pool, sent)).collect()
 }
 
-/// Whether a launch request is still open and may be sent.
-pub(super) fn is_needed(fleet: &FleetState, order: &Instance, sent: &SentOrders) -> bool {
+/// Returns whether a launch request is still pending and may be sent.
+pub(super) fn is_needed(fleet: &FleetState, order: &Instance, sent: &SentLaunches) -> bool {
     let record = fleet.instance(order.id.as_str());
     let is_open = record.is_some_and(|record| record.state == InstanceState::Provisioning);
     let pool = fleet.pool(order.pool.as_str());
@@ -46,11 +46,12 @@ pub(super) fn is_needed(fleet: &FleetState, order: &Instance, sent: &SentOrders)
     is_open && !unneeded.any(|(other, _)| other.id == order.id)
 }
 
-/// Selects the requests above the pool's target: first those that were not sent, and of those the newest.
+/// Selects a pool's unneeded launch requests. Among those above the target, unsent requests go
+/// first, newest first.
 fn unneeded_in<'a>(
     fleet: &'a FleetState,
     pool: &Pool,
-    sent: &SentOrders,
+    sent: &SentLaunches,
 ) -> Vec<(&'a Arc<Instance>, &'static str)> {
     const ENOUGH: &str = "the pool has enough without it";
     let counts = fleet.pool_counts(pool.name.as_str());
@@ -64,7 +65,7 @@ fn unneeded_in<'a>(
         } else if fleet.provider_spec(order.provider.as_str()).is_some_and(observes) {
             Some("its provider is in observe mode")
         } else {
-            // A withdrawal that the log has not recorded yet is final, whatever the pool needs now.
+            // A withdrawal is final even before it is committed, whatever the pool needs now.
             withdrawn.contains(&order.id).then_some(ENOUGH)
         }
     };
@@ -88,7 +89,8 @@ fn unneeded_in<'a>(
     unneeded
 }
 
-/// A request that replaces a running instance does not add to the pool's size.
+/// Returns whether a launch request replaces a running instance, in which case it does not add to
+/// the pool's size.
 fn is_replacement(fleet: &FleetState, order: &Instance) -> bool {
     let old = order.replaces.as_ref().and_then(|id| fleet.instance(id.as_str()));
     old.is_some_and(|old| old.is_being_replaced())
@@ -101,17 +103,15 @@ mod tests {
     use super::*;
     use crate::testing::{TestFleet, pool, words};
 
-    /// Without it whoever types 200 for 20 pays for 200 machines, however soon it is put right; or a machine that is bought already
-    /// would be forgotten.
     #[tokio::test(flavor = "current_thread")]
-    async fn what_nobody_sent_is_withdrawn() {
+    async fn only_unsent_surplus_launch_requests_are_withdrawn() {
         let world = TestFleet::new(vec![pool("a", 1, 10)]);
         world.order("i0", "a");
         world.advance(1).await;
         for id in ["i1", "i2", "i3", "i4"] {
             world.order(id, "a");
         }
-        let sent = SentOrders::default();
+        let sent = SentLaunches::default();
         assert!(sent.send(&world.instance("i4").id));
         let fail = |id: &str| format!("fail {id} FAILURE_KIND_LAUNCH_TIMEOUT");
         let fleet = world.fleet();
@@ -121,21 +121,24 @@ mod tests {
             ["i3", "i2", "i1"].map(fail),
             "i0 may have been sent by an earlier leader"
         );
-        assert!(!sent.send(&world.instance("i1").id), "a call that waited for its turn");
-        // The log did not take it, and the pool wants more now.
+        assert!(!sent.send(&world.instance("i1").id), "a withdrawn request must not be sent");
+        // The withdrawals were not committed, and the pool's target has since grown.
         let (pool, target) = ("a".to_owned(), 10);
         world.accept(Kind::ScalePool(ScalePool { pool, target, ..ScalePool::default() }));
         let again = words(&withdraw(&world.fleet(), &sent));
-        assert_eq!(again, ["i1", "i2", "i3"].map(fail), "they would stay open");
+        assert_eq!(
+            again,
+            ["i1", "i2", "i3"].map(fail),
+            "the requests would otherwise stay pending forever"
+        );
     }
 
-    /// Without it machines would be bought for a pool that an operator has just frozen.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_pause_withdraws_all_of_a_pool() {
+    async fn pausing_pool_withdraws_its_unsent_launch_requests() {
         let world = TestFleet::new(vec![pool("a", 5, 10)]);
         world.advance(1).await;
         world.order("i1", "a");
-        let sent = SentOrders::default();
+        let sent = SentLaunches::default();
         assert!(withdraw(&world.fleet(), &sent).is_empty());
         let pool = "a".to_owned();
         world.accept(Kind::PausePool(PausePool { pool, paused: true, ..PausePool::default() }));

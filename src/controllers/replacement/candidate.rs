@@ -12,10 +12,12 @@ use crate::{
     notify::drain_backoff::DrainBackoff, replacement::repairs, scheduling::lost_nodes::Protection,
 };
 
-/// A node with an unhealthy event verdict is replaced after this long, however few reports it sends: 10 min.
+/// How long after an unhealthy event verdict a node is replaced, regardless of how many reports it
+/// sent: 10 minutes.
 const EVENT_PATIENCE_MS: u64 = 600_000;
 
-/// A machine that its cloud takes away within this time is drained at once: an hour and a little, which Google Cloud tells ahead.
+/// A machine that its provider will reclaim within this time is drained immediately. The 65 minutes
+/// cover Google Cloud's advance notice.
 const SOON_MS: u64 = 3_900_000;
 
 /// A machine that should be repaired or replaced, and why.
@@ -24,15 +26,18 @@ pub(crate) struct ReplacementCandidate<'a> {
     pub(crate) node: &'a Node,
     kind: FailureKind,
     pub(crate) reason: String,
-    /// What comes before a replacement, or that the replacement need not wait for more reports; none: neither.
+    /// The repair to try first, or a `Replace` action that skips waiting for more reports. `None`
+    /// if neither applies.
     pub(crate) repair: Option<Repair>,
-    /// How far the restart of a lost machine has come; none: there is to be none.
+    /// The progress of a lost machine's restart, or `None` if no restart is planned.
     pub(crate) restart: Option<RepairStep>,
-    /// Why a lost machine is left alone for now. The replacer sets it from the scheduler's last poll.
+    /// Why a lost machine must not be disrupted yet. The replacer sets this from the scheduler's
+    /// last poll.
     pub(crate) protection: Option<Protection>,
 }
 
-/// The same as [`assess`], without a lost machine that still has work: it may run for weeks, and the pool does not wait for that.
+/// Like [`assess`], but excludes a lost machine that still runs work. That work may take weeks, and
+/// the pool must not wait for it.
 pub(crate) fn candidate<'a>(
     fleet: &'a FleetState,
     node: &'a Node,
@@ -42,8 +47,8 @@ pub(crate) fn candidate<'a>(
     assess(fleet, node, now_ms).filter(|case| !(case.is_lost() && has_work))
 }
 
-/// Whether the machine that `node` runs on should be repaired or replaced. A standalone node is somebody else's, and a pool that
-/// retires gives its machines back.
+/// Returns a candidate if `node`'s machine should be repaired or replaced. Standalone nodes and
+/// retiring pools are excluded.
 pub(super) fn assess<'a>(
     fleet: &'a FleetState,
     node: &'a Node,
@@ -56,7 +61,8 @@ pub(super) fn assess<'a>(
     let spec = fleet.pool_spec(instance.pool.as_str()).filter(|spec| !spec.retiring)?;
     let repair = repairs::due(fleet, node);
     let stays = repair.is_some_and(|repair| repair.action != RepairAction::Replace);
-    // A machine that its agent restarts is silent meanwhile.
+    // A machine that its agent is rebooting is expected to be silent, so no provider restart is
+    // planned.
     let restart = if stays { None } else { fleet.restart(node) };
     let is_repaired = stays || restart.is_some() || repairs::may_report_host(fleet, node);
     if !spec.auto_replace && !is_repaired && !node.health.is_repair_requested() {
@@ -88,8 +94,8 @@ pub(super) fn assess<'a>(
     None
 }
 
-/// Whether the agent of a lost node has just reported a finished repair. After a reboot, that report may come before its first
-/// heartbeat.
+/// Returns whether a lost node's agent has just reported a finished repair. After a reboot, that
+/// report may arrive before the first heartbeat.
 fn is_just_back(fleet: &FleetState, node: &Node, (loss, now_ms): (&Loss, u64)) -> bool {
     let commands = fleet.commands_of(node.id.as_str());
     let repaired = commands
@@ -101,10 +107,12 @@ fn is_just_back(fleet: &FleetState, node: &Node, (loss, now_ms): (&Loss, u64)) -
         .any(|at| at >= loss.at && now_ms < at.plus_ms(timeout_ms).as_ms())
 }
 
-/// Unhealthy often enough, or for long enough after a verdict on an event, which is sent once; or something was begun for it: a
-/// good report in between does not lift the verdict, and would leave a drained machine that nobody takes back or ends, or
-/// give back what was bought in its place, to buy it again after the next bad reports. A GPU that waits for its repair does nothing
-/// meanwhile, so that an event need not be confirmed.
+/// Returns whether a latched unhealthy verdict calls for action: after enough unhealthy reports,
+/// after an event verdict has lasted long enough, or when a repair is known.
+///
+/// Remediation that has started also continues. Otherwise one healthy report would strand a drained
+/// machine or terminate its replacement. An event with a known repair needs no confirmation,
+/// because the GPU is idle until it is repaired.
 fn is_unhealthy(
     spec: &PoolSpec,
     (node, instance, repair): (&Node, &Instance, Option<Repair>),
@@ -124,19 +132,22 @@ fn is_unhealthy(
 }
 
 impl ReplacementCandidate<'_> {
-    /// Whether it is done now, whatever the budgets say: an operator asked for it, or the machine goes in any case.
+    /// Returns whether the disruption budget is bypassed, because an operator requested the repair
+    /// or the provider is about to reclaim the machine.
     pub(crate) fn is_requested(&self, now_ms: u64) -> bool {
         let asked = self.repair.is_some() && self.node.health.is_repair_requested();
         asked || self.leaves_soon(now_ms)
     }
 
-    /// Whether the cloud takes the machine within the hour, so that its work cannot wait for another one to run.
+    /// Returns whether the provider will reclaim the machine in about an hour or less, so that the
+    /// drain cannot wait for a replacement.
     pub(crate) fn leaves_soon(&self, now_ms: u64) -> bool {
         let leaves_at = self.node.health.leaves_at();
         leaves_at.is_some_and(|at| at.as_ms() <= now_ms.saturating_add(SOON_MS))
     }
 
-    /// Whether the workload system would not have it drained a while ago: the next one of its pool goes.
+    /// Returns whether the workload system recently refused to drain this node, so that the pool's
+    /// next candidate goes first.
     pub(crate) fn is_held(&self, drain_backoff: &DrainBackoff, now_ms: u64) -> bool {
         let begun = self.is_lost() || self.instance.is_being_replaced();
         match self.node.administrative {
@@ -147,12 +158,13 @@ impl ReplacementCandidate<'_> {
         }
     }
 
-    /// Whether nobody works on it any more.
+    /// Returns whether the candidate's node is lost.
     pub(crate) fn is_lost(&self) -> bool {
         self.kind == FailureKind::NodeLost
     }
 
-    /// The least goes first: nobody works on a lost machine, and a drain that has begun is brought to its end.
+    /// Returns the candidate's sort key. Lost nodes come first, then draining nodes, then the rest,
+    /// each by instance age.
     pub(crate) fn urgency(&self) -> (u8, navarch_fleet::LogTime) {
         let rank = match (self.kind, self.node.administrative) {
             (FailureKind::NodeLost, _) => 0,
@@ -163,7 +175,8 @@ impl ReplacementCandidate<'_> {
     }
 }
 
-/// Drains a machine that still answers; fails it once it is drained, or lost.
+/// Returns the next step for removing a candidate: drain a reachable node, then fail its instance
+/// once the node is drained or lost.
 pub(crate) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kind> {
     let ReplacementCandidate { instance, node, kind, reason, .. } = case;
     let drained = match node.administrative {
@@ -175,7 +188,8 @@ pub(crate) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kin
         SchedulingState::Active | SchedulingState::Cordoned => false,
     };
     if drained && *kind != FailureKind::NodeLost && node.health.leaves_at().is_some() {
-        // Nothing is wrong with it: its GPUs may come back, and it counts for no breaker.
+        // A reclaimed machine is terminated instead of failed, so that its GPUs are not quarantined
+        // and it counts toward no breaker.
         return Some(Kind::TerminateInstance(TerminateInstance {
             instance_id: instance.id.as_str().to_owned(),
             reason: reason.clone(),

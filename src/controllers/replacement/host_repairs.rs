@@ -7,18 +7,19 @@ use navarch_proto::{
     fleet::{AcknowledgeCommand, MarkDelivered, proposal::Kind},
 };
 use navarch_provider::{
-    Conclusion, HostFault, ProviderError, Restart, observes, timestamp::millis,
+    HostFault, ProviderError, Restart, RetryAdvice, observes, timestamp::millis,
 };
 use navarch_reports::driver_report::DRIVER_GRACE;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::{Providers, periods::IDLE_PERIOD};
 
-/// How long a report is sent again that the provider neither accepts nor refuses: 30 min.
+/// How long a host fault report is retried while the provider neither accepts nor refuses it: 30
+/// minutes.
 const REPORT_FOR_MS: u64 = 1_800_000;
 
-/// Reports faulty hosts to their providers, and ends each repair when the machine has booted again. A report carries the id of
-/// its command, so the next leader can send it again.
+/// The controller that reports faulty hosts to their providers and completes each repair once the
+/// machine has rebooted. A report carries its command ID, so the next leader can safely resend it.
 pub(crate) struct HostRepairs {
     providers: Arc<Providers>,
 }
@@ -28,7 +29,8 @@ impl HostRepairs {
         Self { providers }
     }
 
-    /// Sends a report. Returns the step that records the answer; none: it is sent again.
+    /// Sends a host fault report. Returns the proposal that records the response, or `None` if the
+    /// report must be retried.
     async fn report(
         &self,
         leader: &LeaderSession,
@@ -45,7 +47,7 @@ impl HostRepairs {
             Err(error) => {
                 report.fail(format!("reporting the host of {}: {error}", node.id));
                 let has_time = leader.now_ms() < command.issued_at.plus_ms(REPORT_FOR_MS).as_ms();
-                if has_time && error.conclusion() != Conclusion::Final {
+                if has_time && error.conclusion() != RetryAdvice::Final {
                     return None;
                 }
                 error.to_string()
@@ -71,7 +73,8 @@ impl HostRepairs {
         }
         let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
         let permitted = provider.acquire().await;
-        // The repair stops the machine, and an operator may have uncordoned it meanwhile.
+        // The drain is rechecked because the repair stops the machine and an operator may have
+        // uncordoned the node.
         let now = leader.view().fleet.node(node.id.as_str()).map(|node| node.administrative);
         if !matches!(now, Some(SchedulingState::Draining(drain)) if drain.drained) {
             return Err(ProviderError::Invalid(format!("node {} is not drained", node.id)));
@@ -81,7 +84,7 @@ impl HostRepairs {
         leader.crash_point("repair-host", "before");
         let answer = permitted.repair_host(provider_ref.as_str(), &fault, leader.session()).await;
         leader.crash_point("repair-host", "after");
-        provider.heed(answer)
+        provider.record_retry_after(answer)
     }
 }
 
@@ -102,13 +105,13 @@ fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
     fault
 }
 
-/// Ends the repair of a machine that has booted again.
+/// Returns the proposal that completes a host repair, once the machine has rebooted.
 fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
     if node.is_lost() || command.parameters.get("boot_id") == Some(&node.boot_id()) {
         return None;
     }
     let before = command.parameters.get("gpus").and_then(|gpus| gpus.parse().ok()).unwrap_or(0);
-    // The agent may start before the driver, and registers again once that runs.
+    // The agent may start before the GPU driver, and registers again once the driver is running.
     let grace_ends = node.registered_at.plus_ms(millis(DRIVER_GRACE));
     if node.gpu_count == 0 && before > 0 && now_ms < grace_ends.as_ms() {
         return None;
@@ -150,7 +153,7 @@ impl Controller for HostRepairs {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
-        let repairs = fleet.nodes_wanting_attention().filter_map(|node| {
+        let repairs = fleet.inactive_nodes().filter_map(|node| {
             Some((node, fleet.open_commands_of(node.id.as_str()).find(|one| one.is_host_repair())?))
         });
         let repairs: Vec<_> = repairs.collect();
@@ -159,7 +162,7 @@ impl Controller for HostRepairs {
                 CommandState::Queued => self.report(leader, (node, command), &mut report).await,
                 _ => after_boot(node, command, leader.now_ms()),
             };
-            if leader.carry_out(step, &mut report).await.is_break() {
+            if leader.apply_steps(step, &mut report).await.is_break() {
                 break;
             }
         }

@@ -1,4 +1,4 @@
-//! A reserved machine is repaired by its provider before it is terminated.
+//! Tests that a reserved machine is repaired by its provider before it is terminated.
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, FailInstance, FailureKind, RecordTermination, TerminateInstance,
@@ -17,7 +17,8 @@ async fn reserved() -> TestFleet {
     world
 }
 
-/// A pass of a new leader, and what the provider received.
+/// Runs one pass with a new controller and returns the host fault reports that the provider
+/// received.
 fn reports(world: &TestFleet) -> Vec<HostFault> {
     world.reconcile(&mut HostRepairs::new(Arc::clone(&world.providers)));
     let calls = world.cloud().take_calls().into_iter();
@@ -32,9 +33,8 @@ fn break_gpu(world: &TestFleet) {
     pass(world);
 }
 
-/// Without it a reserved machine would be given back, or its provider never learn that a repair did not help.
 #[tokio::test(flavor = "current_thread")]
-async fn a_host_is_repaired_twice_for_the_same_gpu_and_then_replaced() {
+async fn host_is_repaired_twice_for_same_gpu_and_then_replaced() {
     let world = reserved().await;
     for (boot_id, again) in [("b2", false), ("b3", true)] {
         break_gpu(&world);
@@ -51,9 +51,8 @@ async fn a_host_is_repaired_twice_for_the_same_gpu_and_then_replaced() {
     assert_eq!(planned(&world), ["order for a1"]);
 }
 
-/// Without it one lost answer would cost the machine, or a provider without repairs keep it for a day.
 #[tokio::test(flavor = "current_thread")]
-async fn a_report_is_repeated_until_it_is_answered() {
+async fn host_fault_report_is_retried_until_provider_responds() {
     let world = reserved().await;
     world.cloud().answer_host_repair(Err(ProviderError::Ambiguous("time-out".to_owned())));
     world.cloud().answer_host_repair(Ok(Restart::NotOffered));
@@ -62,9 +61,8 @@ async fn a_report_is_repeated_until_it_is_answered() {
     assert_eq!(planned(&world), ["order for a1"]);
 }
 
-/// Without it a dead host would be given back unreported.
 #[tokio::test(flavor = "current_thread")]
-async fn a_host_that_no_restart_brings_back_is_reported() {
+async fn host_is_reported_when_restart_does_not_recover_it() {
     let world = reserved().await;
     lose(&world, NODE);
     pass(&world);
@@ -76,13 +74,13 @@ async fn a_host_that_no_restart_brings_back_is_reported() {
     assert!(reports(&world)[0].description.contains("silent"));
 }
 
-/// Without it a reservation would sell its one broken host again and again.
+/// A reservation would otherwise keep returning the same broken host.
 #[tokio::test(flavor = "current_thread")]
-async fn a_quarantined_gpu_that_is_sold_again_goes_to_repair() {
+async fn relaunched_machine_with_quarantined_gpu_gets_host_repair() {
     let world = reserved().await;
     fault(&world);
     let (id, kind) = (|| "a1".to_owned(), FailureKind::NodeUnhealthy.into());
-    world.bought("a4", "a");
+    world.launched("a4", "a");
     world.accept(Kind::FailInstance(FailInstance {
         instance_id: id(),
         kind,
@@ -100,7 +98,7 @@ async fn a_quarantined_gpu_that_is_sold_again_goes_to_repair() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_host_repair_waits_for_a_driver_that_starts_late() {
+async fn host_repair_waits_for_gpu_driver_that_starts_late() {
     use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
 
     let world = reserved().await;

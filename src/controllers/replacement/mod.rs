@@ -1,14 +1,14 @@
-//! Replacement of lost and unhealthy nodes.
+//! Repairs and replaces lost and unhealthy nodes.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
 //! | `candidate` | `ReplacementCandidate`: an instance that should be replaced, and why |
-//! | `repairs` | what comes before a replacement: the steps of a repair by the agent |
-//! | `host_repairs` | controller: reports faulty hosts to their providers |
-//! | `preflight` | the check that a new machine has to pass before it takes work |
-//! | `restarter` | controller: has providers restart machines that are silent |
-//! | `planner` | `ReplacementPlanner`: what is replaced now, within each pool's budgets |
-//! | `replacer` | controller: carries the plan out |
+//! | `repairs` | the steps of an in-place repair, which is tried before a replacement |
+//! | `host_repairs` | the controller that reports faulty hosts to their providers |
+//! | `preflight` | the check that a new machine must pass before it accepts work |
+//! | `restarter` | the controller that restarts lost machines through their provider |
+//! | `planner` | `ReplacementPlanner`: plans replacements within each pool's disruption budget |
+//! | `replacer` | the controller that applies the plan |
 
 pub(super) mod candidate;
 pub(super) mod host_repairs;

@@ -10,66 +10,71 @@ use navarch_proto::fleet::{
 
 use crate::{
     breaker::{breaker_check::BreakerCheck, failure_ratios::FEW},
-    provisioning::shortage::{PAUSED, PlacementState, PurchasePlanner, above_target, as_noted},
+    provisioning::shortage::{
+        PAUSED, PlacementState, PurchasePlanner, above_target, truncate_reason,
+    },
     replacement::{
         candidate::{ReplacementCandidate, assess, retire},
         repairs,
     },
 };
 
-/// Of a pool's target, what may be out of service for replacement at once, percent, at least one machine.
+/// Default percentage of a pool's target that may be out of service for replacement concurrently.
+/// At least one machine always may.
 const AT_ONCE_PERCENT: u32 = 20;
-/// Of a pool's target, what may be replaced an hour, percent, at least one machine.
+/// Default percentage of a pool's target that may be replaced per hour. At least one machine always
+/// may.
 const PER_HOUR_PERCENT: u32 = 10;
 const HOUR_MS: u64 = 3_600_000;
 
-/// One look at all pools: what is replaced now, and why what should be is not.
+/// Plans one pass of replacements for all pools, and records why any are on hold.
 pub(crate) struct ReplacementPlanner<'a, 's, N> {
     pub(crate) planner: &'a PurchasePlanner<'a>,
     pub(crate) breaker_check: &'a BreakerCheck<'s>,
     pub(crate) now_ms: u64,
-    /// Mints the ids of orders.
+    /// Generates instance IDs for launch requests.
     pub(crate) new_id: N,
     pub(crate) steps: Vec<Kind>,
 }
 
-/// What a pool may still begin.
+/// A pool's remaining disruption budget.
 struct Budget {
     at_once: usize,
-    /// The same for lost machines, which are out of service already: drains of others do not hold them up.
+    /// The remaining concurrent replacements for lost machines. These are already out of service,
+    /// so drains of other machines do not count.
     lost_at_once: usize,
     per_hour: usize,
-    /// Machines that the maximum leaves room for.
+    /// The number of instances that can be launched before `max_nodes` is reached.
     room: u32,
 }
 
 impl Budget {
-    /// What may still go out of service at once.
+    /// Returns how many more replacements of this candidate's kind may start concurrently.
     fn at_once_of(&self, case: &ReplacementCandidate<'_>) -> usize {
         if case.is_lost() { self.lost_at_once } else { self.at_once }
     }
 }
 
-/// How far a case has come.
+/// The progress of a candidate's repair or replacement.
 enum Stage<'a> {
-    /// Nothing was done.
+    /// Nothing has been started.
     Fresh,
-    /// Another machine is on its way in its place.
+    /// A replacement instance has been requested.
     Ordered(&'a Instance),
-    /// It was drained for it, without a replacement that runs, because there was no room for one.
+    /// The machine is being drained without a replacement, because the pool had no room for one.
     Leaving,
-    /// It stays, and its agent repairs it.
+    /// The machine is being repaired in place.
     Repairing(Repair),
-    /// Its provider restarts it.
+    /// The provider is restarting the machine.
     Restarting,
 }
 
 impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
-    /// Plans for one pool, whose machines that should be replaced are `cases`.
+    /// Plans repairs and replacements for one pool, whose candidates are `cases`.
     pub(crate) fn pool(&mut self, spec: &PoolSpec, mut cases: Vec<ReplacementCandidate<'_>>) {
         let fleet = self.planner.fleet;
         if fleet.pool(&spec.name).is_some_and(|pool| pool.paused) {
-            // What has begun waits, too.
+            // A pause also suspends replacements that are in progress.
             let held = if cases.is_empty() { String::new() } else { PAUSED.to_owned() };
             return self.hold(spec, held);
         }
@@ -103,7 +108,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
                 }
                 Stage::Ordered(_) | Stage::Restarting => None,
             };
-            // What has begun waits, too: the machine may be well.
+            // A breaker also suspends replacements that are in progress, because the machine may be
+            // healthy.
             let is_checked = step.is_some() && !case.is_requested(self.now_ms);
             match is_checked.then(|| self.breaker_check.reason(case.node)).flatten() {
                 Some(reason) => stopped = stopped.or(Some(reason)),
@@ -120,7 +126,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         self.hold(spec, held.or_else(|| protected(&cases)).unwrap_or_default());
     }
 
-    /// Begins what the budgets allow, and what an operator asked for; answers why the rest has to wait, or nothing.
+    /// Starts requested replacements and those that the disruption budget allows. Returns why the
+    /// rest must wait, or an empty string.
     fn begin(
         &mut self,
         spec: &PoolSpec,
@@ -150,7 +157,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         let mut surplus = above_target(fleet, spec);
         for case in others {
             if surplus > 0 {
-                // It is given back, or another is. One that was ordered for it would be given back first, and ordered again.
+                // Scale-down will remove this machine or another. A replacement launched now would
+                // be removed first and then launched again.
                 surplus -= 1;
                 stopped =
                     "the pool is above its target: what it has too many of goes first".to_owned();
@@ -173,7 +181,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         stopped
     }
 
-    /// Drains a machine for its repair, orders another in its place, or, where there is no room for that, has it leave.
+    /// Starts remediation for one candidate: a restart, a drain for repair, a replacement launch,
+    /// or removal if there is no room for a replacement.
     fn begin_one<'p>(
         &mut self,
         spec: &'p PoolSpec,
@@ -187,7 +196,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         } else if repairs::may_report_host(self.planner.fleet, case.node) {
             self.steps.push(repairs::faulty_host(self.planner.fleet, case.node));
         } else if !spec.auto_replace && case.restart.is_some() {
-            // Its provider does not restart it, and nothing else is allowed.
+            // The provider cannot restart the machine and `auto_replace` is off, so nothing can be
+            // done.
         } else if case.repair.is_some_and(|repair| repair.action != RepairAction::Replace) {
             self.steps.push(repairs::drain(case.node, self.now_ms));
         } else if budget.room > 0 && !self.planner.is_sold_out(spec, placement) {
@@ -196,7 +206,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             self.steps.push(in_place_of(case, order));
             budget.room -= 1;
         } else {
-            // Its own place is the one that can be had.
+            // A replacement can be launched only after this machine frees its slot.
             self.steps.extend(retire(case, self.now_ms));
         }
         budget.at_once = budget.at_once.saturating_sub(1);
@@ -205,9 +215,9 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         Ok(())
     }
 
-    /// Notes why machines of a pool are not replaced, once a reason, and that they are again.
+    /// Sets or clears the pool's replacement hold reason, if it has changed.
     fn hold(&mut self, spec: &PoolSpec, reason: String) {
-        let reason = as_noted(reason);
+        let reason = truncate_reason(reason);
         let noted = self.planner.fleet.pool(&spec.name).map(|pool| &pool.replacement_held);
         if noted.is_some_and(|noted| **noted != *reason) {
             let pool = spec.name.clone();
@@ -216,7 +226,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
     }
 }
 
-/// Describes the first machine that its scheduler's report protects for more than a moment.
+/// Describes the first candidate that its scheduler's report protects from replacement for more
+/// than a moment.
 fn protected(cases: &[ReplacementCandidate<'_>]) -> Option<String> {
     cases.iter().find_map(|case| {
         let protection = case.protection.as_ref().filter(|one| !one.is_brief())?;
@@ -242,20 +253,22 @@ fn stage<'a>(fleet: &'a FleetState, case: &ReplacementCandidate<'a>) -> Stage<'a
     match case.node.administrative {
         SchedulingState::Draining(Drain { for_verdict: true, .. })
         | SchedulingState::Terminated => Stage::Leaving,
-        // An operator's own drain begins nothing: budgets and a pause hold for it as for any other.
+        // A drain by an operator does not count as a started replacement, so the disruption budget
+        // and pauses still apply.
         SchedulingState::Draining(_) | SchedulingState::Active | SchedulingState::Cordoned => {
             Stage::Fresh
         }
     }
 }
 
-/// Whether a provider has been repairing the node's host for over an hour. That may take days, and must not use up the budgets.
+/// Returns whether a provider has been repairing the node's host for over an hour. Such a repair
+/// may take days and must not consume the disruption budget.
 fn waits_long(fleet: &FleetState, node: &Node, now_ms: u64) -> bool {
     let mut open = fleet.open_commands_of(node.id.as_str());
     open.any(|one| one.is_host_repair() && one.issued_at.plus_ms(HOUR_MS).as_ms() <= now_ms)
 }
 
-/// Whether a new machine can take the work of the one that it replaces.
+/// Returns whether a replacement instance is running and has passed its preflight check.
 fn serves(fleet: &FleetState, new: &Instance) -> bool {
     let node = fleet.node_of_instance(new.id.as_str());
     new.state == InstanceState::Running && node.is_none_or(|node| !node.awaits_preflight)
@@ -274,7 +287,8 @@ fn budget(
         let percent = if percent == 0 { default } else { percent };
         (u64::from(target) * u64::from(percent) / 100).max(1)
     };
-    // A machine that is gone before its successor runs is counted once, whatever of the two is seen.
+    // A machine that is terminated before its replacement runs must count once, so the larger of
+    // the two counts is used.
     let booting = counts.provisioning + counts.pending_registration;
     let short = target.saturating_sub(counts.size());
     let on_the_way = (booting + short).saturating_sub(counts.being_replaced);
@@ -293,9 +307,9 @@ fn budget(
     }
 }
 
-/// Why so much of a pool is unhealthy, since whenever, that a person has to look first: one crashed job, or one bad rule,
-/// can make a whole pool unhealthy, and that a new machine would not mend. Whoever forced the breaker of the pool or of
-/// the fleet closed has looked.
+/// Returns a hold reason if so many of a pool's nodes are unhealthy that an operator should
+/// investigate first. One crashed job or bad rule can mark a whole pool unhealthy, and new machines
+/// would not fix that. Forcing the pool or fleet breaker closed lifts the hold.
 fn mass(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<String> {
     let breakers = [BreakerKey::pool(&spec.name), BreakerKey::fleet()];
     if breakers.iter().filter_map(|key| fleet.breaker(key)).any(|one| one.is_forced_closed(now)) {
@@ -303,9 +317,9 @@ fn mass(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<String> {
     }
     let unhealthy = |node: &&Arc<Node>| {
         let of_pool = node.pool.as_ref().is_some_and(|pool| pool.as_str() == spec.name);
-        of_pool && node.stands_unhealthy()
+        of_pool && node.has_unhealthy_verdict()
     };
-    let count = fleet.nodes_wanting_attention().filter(unhealthy).count();
+    let count = fleet.inactive_nodes().filter(unhealthy).count();
     if count <= FEW {
         return None;
     }
@@ -319,7 +333,7 @@ fn mass(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<String> {
     })
 }
 
-/// Machines whose replacement is ordered, and whose node is well again.
+/// Returns proposals that cancel the replacement of instances whose node has recovered.
 fn recovered(fleet: &FleetState, spec: &PoolSpec, now_ms: u64) -> Vec<Kind> {
     let well = |instance: &&Arc<Instance>| {
         let node = fleet.node_of_instance(instance.id.as_str());

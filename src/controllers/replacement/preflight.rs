@@ -4,15 +4,15 @@ use navarch_proto::{
     fleet::{FailInstance, FailureKind, QueueCommand, UncordonNode, proposal::Kind},
 };
 
-/// How long the check of a new machine may take: 30 min, which the longer ones of DCGM need.
+/// Timeout for a new machine's preflight check: 30 minutes, which the longer DCGM diagnostics need.
 const CHECK_DEADLINE_MS: u64 = 1_800_000;
-/// Tells the command of a preflight from one that an operator sent.
+/// The parameter that distinguishes a preflight command from a diagnostic sent by an operator.
 const PURPOSE: (&str, &str) = ("for", "preflight");
 
-/// The steps of new machines that take no work before they have passed a check: have their agents make it, then have the machine
-/// serve, or give it up.
+/// Returns the next step for each node that awaits its preflight check: queue the check, then
+/// uncordon the node or fail its instance.
 pub(crate) fn steps(fleet: &FleetState, now_ms: u64) -> impl Iterator<Item = Kind> {
-    let waiting = fleet.nodes_wanting_attention().filter(|node| node.awaits_preflight);
+    let waiting = fleet.inactive_nodes().filter(|node| node.awaits_preflight);
     waiting.filter_map(move |node| {
         let instance = fleet.instance_of(node)?;
         let name = &fleet.pool_spec(instance.pool.as_str())?.preflight;
@@ -32,7 +32,8 @@ fn step(
     let commands = fleet.commands_of(node.id.as_str());
     let mut checks = commands.iter().rev().filter(|command| is_check(command, since));
     let check = checks.next();
-    // The snapshot does not show what such a machine did afterwards, so it may have work by now.
+    // A machine launched before a restore skips the check, because it may have accepted work since
+    // the snapshot.
     let is_failed = check.is_some_and(|check| check.state == CommandState::Failed);
     if instance.rented_from().as_ms() < fleet.restored_ms() && !is_failed {
         return Some(serve(node, &format!("{name} is skipped: it ran before the restore")));
@@ -67,12 +68,13 @@ fn order(
     (name, since): (&str, LogTime),
     now_ms: u64,
 ) -> QueueCommand {
-    // The expected count has a parameter of its own: an agent of an earlier release would apply `gpus` even without NVML.
+    // The expected count is a separate parameter, because agents of earlier releases would enforce
+    // `gpus` even without NVML.
     let (found, expected) = (node.gpu_count.to_string(), fleet.expected_gpus(node).to_string());
     let parameters = [("name", name), PURPOSE, ("gpus", &found), ("expected_gpus", &expected)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
     QueueCommand {
-        // The same from every leader that sees the same.
+        // The ID is deterministic, so that a new leader does not queue a duplicate.
         command_id: format!("preflight-{}-{}", node.number.0, since.as_ms()),
         node_id: node.id.as_str().to_owned(),
         r#type: NodeCommandType::RunDiagnostic.into(),

@@ -1,4 +1,4 @@
-//! New machines that have to pass a check before they take work.
+//! Tests of the preflight check that new machines must pass before they accept work.
 
 use navarch_fleet::{InstanceState, SchedulingState};
 use navarch_proto::{
@@ -9,7 +9,7 @@ use navarch_proto::{
 use super::*;
 use crate::testing::spec;
 
-/// A pool with a machine whose node has just registered.
+/// Returns a fleet whose pool has a preflight check and one node that has just registered.
 async fn joined() -> TestFleet {
     let world = TestFleet::new(vec![pool("a", 1, 2)]);
     world.advance(1).await;
@@ -22,9 +22,9 @@ async fn joined() -> TestFleet {
     world
 }
 
-/// Has the agent asked for the check, and answers it.
+/// Lets the replacer queue the preflight command, then acknowledges it with `result`.
 fn check(world: &TestFleet, result: CommandResult) {
-    beat(world);
+    heartbeat(world);
     world.reconcile(&mut replacer(world));
     let fleet = world.fleet();
     let command = fleet.open_commands_of("m-a1").next().expect("the check");
@@ -40,18 +40,16 @@ fn check(world: &TestFleet, result: CommandResult) {
     world.reconcile(&mut replacer(world));
 }
 
-/// Without it a machine with a broken GPU would get a job, or a good one would never get any.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_serves_once_it_has_passed() {
+async fn node_is_uncordoned_after_passing_preflight() {
     let world = joined().await;
     check(&world, CommandResult::Succeeded);
     assert_eq!(world.node("m-a1").administrative, SchedulingState::Active);
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a machine that can do no work would be paid for.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_fails_is_given_back() {
+async fn failed_preflight_fails_instance_and_delays_next_launch() {
     let world = joined().await;
     check(&world, CommandResult::Failed);
     let fleet = world.fleet();
@@ -61,9 +59,8 @@ async fn a_machine_that_fails_is_given_back() {
     assert!(!fleet.pool("a").unwrap().launch_failures.is_empty(), "the next order waits");
 }
 
-/// Without it a node that an operator keeps out of service would be back in it after the check.
 #[tokio::test(flavor = "current_thread")]
-async fn an_operators_cordon_outlasts_the_check() {
+async fn operator_cordon_is_not_lifted_by_preflight() {
     let world = joined().await;
     let node_id = "m-a1".to_owned();
     world.accept(Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() }));
@@ -72,7 +69,7 @@ async fn an_operators_cordon_outlasts_the_check() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_from_before_a_restore_gets_no_preflight() {
+async fn machine_launched_before_restore_skips_preflight() {
     let world = joined().await;
     world.advance(1).await;
     let (machine_tag, restored_ms) = ("cluster-1".to_owned(), world.now_ms());
@@ -83,7 +80,7 @@ async fn a_machine_from_before_a_restore_gets_no_preflight() {
     }));
     world.accept(Kind::EndAdoption(EndAdoption {}));
     world.running("a2", "a");
-    beat(&world);
+    heartbeat(&world);
     world.reconcile(&mut replacer(&world));
     assert_eq!(world.node("m-a1").administrative, SchedulingState::Active);
     let checks = |node| world.fleet().commands_of(node).len();

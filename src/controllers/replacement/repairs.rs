@@ -9,33 +9,38 @@ use navarch_proto::{
 
 use crate::periods::DRAIN_DEADLINE_MS;
 
-/// How long an agent may take for a reset, which takes a minute: 15 min, for it runs one command after the other.
+/// Deadline for a GPU reset: 15 minutes. A reset takes one minute, but the agent runs commands
+/// sequentially.
 const RESET_DEADLINE_MS: u64 = 900_000;
-/// How long a machine may take to restart and to find its GPUs again: 30 min, for large ones test their memory first.
+/// Deadline for a machine to reboot and detect its GPUs: 30 minutes, because large machines test
+/// their memory first.
 const REBOOT_DEADLINE_MS: u64 = 1_800_000;
 
-/// How long a lost machine may take to come back after its provider has restarted it: 15 min, while its pool is one short.
+/// Deadline for a lost machine to return after a provider restart: 15 minutes. The pool is one
+/// machine short meanwhile.
 const RESTART_DEADLINE_MS: u64 = 900_000;
 
-/// How long a provider may take for a host unless the pool says otherwise: a day.
+/// Default deadline for a provider to repair a host: one day.
 const HOST_REPAIR_TIMEOUT_MS: u64 = 86_400_000;
 
-/// What is to be done for a node; none after a repair that an operator asked for and that failed.
+/// Returns the node's current repair, or `None` once a failed repair has been handed back to the
+/// operator.
 pub(crate) fn due(fleet: &FleetState, node: &Node) -> Option<Repair> {
     let drains = matches!(node.administrative, SchedulingState::Draining(_));
     fleet.repair(node).filter(|repair| repair.step != RepairStep::Failed || drains)
 }
 
-/// The steps for machines that somebody else rents: what operators asked for.
+/// Returns the next steps of the repairs that operators requested for standalone nodes.
 pub(crate) fn of_standalone_nodes(fleet: &FleetState, now_ms: u64) -> impl Iterator<Item = Kind> {
-    let standalone = fleet.nodes_wanting_attention().filter(|node| node.instance_id.is_none());
+    let standalone = fleet.inactive_nodes().filter(|node| node.instance_id.is_none());
     standalone.filter_map(move |node| {
         let repair = due(fleet, node).filter(|one| one.action != RepairAction::Replace)?;
         next_step(fleet, (node, repair), now_ms)
     })
 }
 
-/// The next step of a repair that a node's agent makes: drain the node, tell the agent, and have the node back in service.
+/// Returns the next step of a repair: drain the node, queue the repair command, then uncordon the
+/// node.
 pub(crate) fn next_step(
     fleet: &FleetState,
     (node, repair): (&Node, Repair),
@@ -55,7 +60,7 @@ pub(crate) fn next_step(
             keep_cordon: true,
             ..UncordonNode::default()
         })),
-        // Its verdict stands, so that it takes no work.
+        // The unhealthy verdict is kept, so that the node receives no work.
         RepairStep::Failed => Some(Kind::UncordonNode(UncordonNode {
             node_id: node.id.as_str().to_owned(),
             reason: format!(
@@ -69,9 +74,9 @@ pub(crate) fn next_step(
     }
 }
 
-/// Has an unhealthy node give its work away.
+/// Builds the proposal that drains an unhealthy node.
 pub(crate) fn drain(node: &Node, now_ms: u64) -> Kind {
-    // What is past already leaves no time at all.
+    // A reclaim time in the past becomes an immediate deadline.
     let leaves_at = node.health.leaves_at().map(|at| at.as_ms().max(now_ms + 1));
     Kind::DrainNode(DrainNode {
         node_id: node.id.as_str().to_owned(),
@@ -87,7 +92,8 @@ fn order(fleet: &FleetState, node: &Node, action: RepairAction, now_ms: u64) -> 
         SchedulingState::Draining(Drain { deadline, .. }) => deadline.map_or(0, LogTime::as_ms),
         _ => 0,
     };
-    // Without a workload system nobody but the agent knows whether the GPUs are in use.
+    // The agent may wait for idle GPUs until the drain deadline, because without a workload system
+    // only the agent knows whether they are in use.
     let by_provider = action == RepairAction::RepairHost;
     let idle_ms = if by_provider { 0 } else { deadline.saturating_sub(now_ms) };
     let takes_ms = match action {
@@ -108,7 +114,7 @@ fn order(fleet: &FleetState, node: &Node, action: RepairAction, now_ms: u64) -> 
         },
     ];
     QueueCommand {
-        // The same from every leader that sees the same.
+        // The ID is deterministic, so that a new leader does not queue a duplicate.
         command_id: format!("{}-{}-{}-{before}", action.name(), node.number.0, latched_at.as_ms()),
         node_id: node.id.as_str().to_owned(),
         r#type: NodeCommandType::RunDiagnostic.into(),
@@ -117,7 +123,8 @@ fn order(fleet: &FleetState, node: &Node, action: RepairAction, now_ms: u64) -> 
     }
 }
 
-/// Has the provider restart the machine of a lost node; its agent answers once it is back.
+/// Builds the command for the provider to restart a lost node's machine. The agent acknowledges it
+/// after the restart.
 pub(crate) fn restart(node: &Node, now_ms: u64) -> Kind {
     let parameters = [
         ("name", RepairAction::Reboot.name().to_owned()),
@@ -126,7 +133,7 @@ pub(crate) fn restart(node: &Node, now_ms: u64) -> Kind {
         (BY_PROVIDER.0, BY_PROVIDER.1.to_owned()),
     ];
     Kind::QueueCommand(QueueCommand {
-        // The same from every leader that sees the same.
+        // The ID is deterministic, so that a new leader does not queue a duplicate.
         command_id: format!("restart-{}-{}", node.number.0, node.revision.0),
         node_id: node.id.as_str().to_owned(),
         r#type: NodeCommandType::RunDiagnostic.into(),
@@ -142,12 +149,14 @@ fn host_repair_timeout_ms(fleet: &FleetState, node: &Node) -> u64 {
         .unwrap_or(HOST_REPAIR_TIMEOUT_MS)
 }
 
-/// Whether a lost node's host is to be reported, once no restart is left to try.
+/// Returns whether a lost node's host may be reported to its provider once no restart is left to
+/// try.
 pub(crate) fn may_report_host(fleet: &FleetState, node: &Node) -> bool {
     node.is_lost() && !node.health.latched && fleet.repairs_host_of(node)
 }
 
-/// Finds a lost node unhealthy. The verdict starts the repair of its host, and keeps jobs away if its agent returns before that.
+/// Builds an unhealthy verdict for a lost node. The verdict starts the host repair, and keeps jobs
+/// away if the agent returns first.
 pub(crate) fn faulty_host(fleet: &FleetState, node: &Node) -> Kind {
     let reason = "its agent is silent, and no restart brought it back".to_owned();
     let action = RepairAction::RepairHost.name().to_owned();

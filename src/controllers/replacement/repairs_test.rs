@@ -1,4 +1,4 @@
-//! What is done for an unhealthy node before another machine is bought.
+//! Tests of the repairs that are tried before an unhealthy node is replaced.
 
 use navarch_fleet::{REPAIR_LABEL, Repair, RepairAction, RepairStep, SchedulingState};
 use navarch_proto::{
@@ -15,7 +15,7 @@ mod host_repairs;
 
 const NODE: &str = "m-a1";
 
-/// Registers a node whose agent may make these repairs.
+/// Registers a node whose agent is allowed to perform `repairs`.
 fn register(world: &TestFleet, node_id: &str, repairs: &str) {
     register_boot(world, node_id, repairs, "b1");
 }
@@ -37,7 +37,7 @@ fn register_boot(world: &TestFleet, node_id: &str, repairs: &str, boot_id: &str)
     world.accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
 }
 
-/// A pool of three, with a node whose agent may make these repairs.
+/// Returns a fleet with a pool of three nodes, one of whose agents is allowed to perform `repairs`.
 async fn able(repairs: &str) -> TestFleet {
     let world = roomy(3);
     world.advance(1).await;
@@ -46,7 +46,8 @@ async fn able(repairs: &str) -> TestFleet {
     world
 }
 
-/// An event by which a node is unhealthy until it is repaired; somebody may have asked for that.
+/// Records an unhealthy verdict that calls for `action`. `requested_by` names the requester, or is
+/// empty for an automatic verdict.
 fn want(world: &TestFleet, node_id: &str, (action, requested_by): (&str, &str)) {
     let event = DecidingEvent {
         gpu_uuid: "GPU-1".to_owned(),
@@ -75,7 +76,7 @@ fn repair(world: &TestFleet) -> Option<(RepairAction, RepairStep)> {
 }
 
 fn pass(world: &TestFleet) -> u32 {
-    beat(world);
+    heartbeat(world);
     world.reconcile(&mut replacer(world)).steps
 }
 
@@ -84,12 +85,12 @@ fn finish_drain(world: &TestFleet) {
     world.accept(Kind::FinishDrain(FinishDrain { node_id, ..FinishDrain::default() }));
 }
 
-/// From the drained node to the answer of its agent.
+/// Queues the repair command for the drained node and acknowledges it with `result`.
 fn make(world: &TestFleet, action: RepairAction, result: CommandResult) {
     assert_eq!(repair(world), Some((action, RepairStep::Ready)));
     pass(world);
     assert_eq!(repair(world), Some((action, RepairStep::Running)));
-    assert_eq!(pass(world), 0, "the agent is told once");
+    assert_eq!(pass(world), 0, "the command must be queued only once");
     let fleet = world.fleet();
     let command = fleet.open_commands_of(NODE).next().unwrap();
     assert_eq!(command.parameters["boot_id"], "b1");
@@ -101,7 +102,7 @@ fn make(world: &TestFleet, action: RepairAction, result: CommandResult) {
     }));
 }
 
-/// Drains the node for its repair.
+/// Drains the node in preparation for `action`.
 fn drain(world: &TestFleet, action: RepairAction) {
     assert_eq!(repair(world), Some((action, RepairStep::Due)));
     pass(world);
@@ -110,9 +111,8 @@ fn drain(world: &TestFleet, action: RepairAction) {
     finish_drain(world);
 }
 
-/// Without it a machine would be bought for a GPU that works again after a minute, or a GPU that no reset mends be reset for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn the_ladder_goes_up_one_step_a_fault() {
+async fn repeated_faults_escalate_from_reset_to_reboot_to_replacement() {
     let world = able("reset-gpu,reboot").await;
     for action in [RepairAction::ResetGpu, RepairAction::Reboot] {
         fault(&world);
@@ -122,7 +122,7 @@ async fn the_ladder_goes_up_one_step_a_fault() {
         let node = world.node(NODE);
         assert_eq!((node.administrative, node.health.latched), (SchedulingState::Active, false));
         assert_eq!(world.fleet().pool_counts("a").being_replaced, 0);
-        // Again, soon after: that did not help for long.
+        // The next fault follows soon enough to show that the repair did not help.
         world.advance(3_600).await;
     }
     fault(&world);
@@ -133,9 +133,8 @@ async fn the_ladder_goes_up_one_step_a_fault() {
     assert!(texts.contains(&"reset-gpu") && texts.contains(&"reboot"), "{texts:?}");
 }
 
-/// Without it a machine whose GPUs cannot be reset would stand idle for ever, or end before another one runs.
 #[tokio::test(flavor = "current_thread")]
-async fn a_repair_that_fails_is_followed_by_the_next() {
+async fn failed_repair_escalates_to_next_action() {
     let world = able("reset-gpu, reboot").await;
     fault(&world);
     drain(&world, RepairAction::ResetGpu);
@@ -145,9 +144,8 @@ async fn a_repair_that_fails_is_followed_by_the_next() {
     assert_eq!(planned(&world), ["order for a1"]);
 }
 
-/// Without it a machine that restarts would be taken for lost, and another be bought in its place.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_restarts_may_be_silent() {
+async fn rebooting_node_is_not_replaced_before_reboot_deadline() {
     let world = able("reboot").await;
     fault(&world);
     drain(&world, RepairAction::Reboot);
@@ -160,7 +158,7 @@ async fn a_machine_that_restarts_may_be_silent() {
     );
     world.advance(3_600 + 1_800).await;
     world.accept(Kind::ExpireCommands(navarch_proto::fleet::ExpireCommands {}));
-    // Its provider restarts none.
+    // The provider does not support restarts.
     pass(&world);
     restart(&world);
     let lost = ["fail a1 FAILURE_KIND_NODE_LOST"];
@@ -171,9 +169,8 @@ fn restart(world: &TestFleet) {
     world.reconcile(&mut Restarter::new(Arc::clone(&world.providers)));
 }
 
-/// Without it a machine would be bought for each agent that hangs, or one that never answers again be restarted for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_silent_machine_is_restarted_once_by_its_provider() {
+async fn lost_machine_is_restarted_once_before_replacement() {
     let world = able("").await;
     world.clouds["cloud"].offer_restarts();
     lose(&world, NODE);
@@ -198,9 +195,8 @@ async fn a_silent_machine_is_restarted_once_by_its_provider() {
     assert_eq!(planned(&world), ["order for a1"], "again so soon");
 }
 
-/// Without it the work on a machine that its cloud takes away would end with it, or its GPUs be refused afterwards.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_its_cloud_takes_is_drained_while_another_is_ordered() {
+async fn reclaimed_machine_is_drained_while_replacement_launches() {
     let world = able("").await;
     let event = DecidingEvent {
         gpu_index: -1,
@@ -227,9 +223,8 @@ async fn a_machine_that_its_cloud_takes_is_drained_while_another_is_ordered() {
     assert_eq!(world.fleet().given_up_gpus().count(), 0);
 }
 
-/// Without it a node that an operator took out of service would be back in it after a repair.
 #[tokio::test(flavor = "current_thread")]
-async fn a_cordoned_node_is_left_to_its_operator() {
+async fn cordoned_node_is_repaired_only_on_request_and_stays_cordoned() {
     let world = able("reset-gpu").await;
     let node_id = NODE.to_owned();
     world.accept(Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() }));
@@ -243,18 +238,15 @@ async fn a_cordoned_node_is_left_to_its_operator() {
     assert_eq!((node.administrative, node.health.latched), (SchedulingState::Cordoned, false));
 }
 
-/// Without it a node would be drained for a reset that its agent was never allowed to make.
 #[tokio::test(flavor = "current_thread")]
-async fn agents_are_told_what_they_may_do() {
+async fn repair_is_skipped_if_agent_is_not_allowed_to_perform_it() {
     let world = able("").await;
     fault(&world);
     assert_eq!((repair(&world), planned(&world)), (None, vec![]));
 }
 
-/// Without it an operator would wait for budgets, and a machine that is well would end because a restart failed that a person asked
-/// for.
 #[tokio::test(flavor = "current_thread")]
-async fn an_operator_decides_what_follows_what_an_operator_asked_for() {
+async fn requested_repair_bypasses_disruption_budget_and_does_not_escalate() {
     let world = able("reboot").await;
     lose(&world, "m-a2");
     pass(&world);

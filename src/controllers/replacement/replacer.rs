@@ -24,9 +24,9 @@ use crate::{
 
 const NAME: &str = "replacer";
 
-/// Replaces lost and unhealthy machines of pools with `auto_replace`. Where the maximum leaves room the new one is
-/// bought first, and the old one is drained and failed once the new one runs; else the old one goes first, which lets
-/// the pool's size fall below its target, and the provisioner buys another.
+/// The controller that replaces lost and unhealthy machines in pools with `auto_replace`. If
+/// `max_nodes` allows, it launches the replacement first, then drains and fails the old instance.
+/// Otherwise it removes the old instance first, and the provisioner launches a new one.
 pub(crate) struct Replacer {
     providers: Arc<Providers>,
     drain_backoff: DrainBackoff,
@@ -48,13 +48,13 @@ impl Replacer {
         }
     }
 
-    /// The same, which knows of machines that listings lack.
+    /// Makes the controller count instances that are absent from provider listings toward breakers.
     pub(crate) fn aware_of(self, missing_instances: MissingInstances) -> Self {
         Self { missing_instances, ..self }
     }
 
-    /// The same, which acts on a lost node only after its scheduler has been polled.
-    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
+    /// Makes the controller act on a lost node only after its scheduler has been polled.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 
@@ -67,8 +67,9 @@ impl Replacer {
         let now = LogTime::from_ms(now_ms);
         let planner = PurchasePlanner::new((fleet, &self.providers), now);
         let mut cases: BTreeMap<&str, Vec<ReplacementCandidate<'_>>> = BTreeMap::new();
-        // Whoever is lost or unhealthy wants attention, so that a healthy fleet is never walked.
-        for node in fleet.nodes_wanting_attention() {
+        // All lost and unhealthy nodes are in the inactive index, so a healthy fleet needs no full
+        // scan.
+        for node in fleet.inactive_nodes() {
             if let Some(mut case) = assess(fleet, node, now_ms)
                 && !case.is_held(&self.drain_backoff, now_ms)
             {
@@ -88,7 +89,8 @@ impl Replacer {
             steps: Vec::new(),
         };
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
-            // A failed machine goes to the other pool first, which then repairs or replaces it.
+            // A pool with a shared spare first hands its failed machine to the other pool, which
+            // then repairs or replaces it.
             if fleet.pool(&spec.name).is_some_and(|pool| fleet.shared_spare(pool).is_some()) {
                 continue;
             }
@@ -96,7 +98,7 @@ impl Replacer {
         }
         round.steps.extend(preflight::steps(fleet, now_ms));
         round.steps.extend(repairs::of_standalone_nodes(fleet, now_ms));
-        // One whose successor runs already waits for the workload system, too.
+        // The drain backoff also applies to machines whose replacement is already running.
         round.steps.retain(|step| !self.drain_backoff.forbid(step, now_ms));
         round.steps
     }
@@ -112,12 +114,13 @@ impl Controller for Replacer {
         let suffers = |node: &Arc<Node>| {
             !node.is_gone() && (node.health.latched || node.is_lost() || node.awaits_preflight)
         };
-        // A node that is well again wants no attention; its replacement has to be called off all the same.
+        // A recovered node is no longer inactive, but its replacement must still be cancelled
+        // promptly.
         let replaces = fleet.pools().any(|pool| {
             fleet.pool_counts(pool.name.as_str()).being_replaced > 0
                 || !pool.replacement_held.is_empty()
         });
-        let waits = replaces || fleet.nodes_wanting_attention().any(suffers);
+        let waits = replaces || fleet.inactive_nodes().any(suffers);
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
@@ -145,7 +148,7 @@ impl Controller for Replacer {
         let fleet = leader.view().fleet;
         self.drain_backoff.read(&fleet);
         let steps = self.plan(&fleet, leader.now_ms(), new_id);
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

@@ -1,10 +1,9 @@
-//! What holds replacements up: budgets, a pause, and a mass of nodes in trouble.
+//! Tests of what delays replacements: the disruption budget, a pause and mass failures.
 
 use super::*;
 
-/// Without it one bad hour would replace a whole pool, or two machines of a small pool would go at once.
 #[tokio::test(flavor = "current_thread")]
-async fn budgets_bound_what_is_replaced() {
+async fn disruption_budget_limits_hourly_and_concurrent_replacements() {
     let world = roomy(20);
     for number in 1..=6 {
         lose(&world, &format!("m-a{number}"));
@@ -17,8 +16,8 @@ async fn budgets_bound_what_is_replaced() {
     world.reconcile(&mut replacer(&world));
     for old in ["a1", "a2"] {
         let instance_id = old.to_owned();
-        let given_back = TerminateInstance { instance_id: old.to_owned(), ..Default::default() };
-        world.accept(Kind::TerminateInstance(given_back));
+        let terminate = TerminateInstance { instance_id: old.to_owned(), ..Default::default() };
+        world.accept(Kind::TerminateInstance(terminate));
         world.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
     }
     world.advance(3_599).await;
@@ -35,9 +34,9 @@ async fn budgets_bound_what_is_replaced() {
     assert_eq!(held(&world, "a"), "as many machines as may be at once are out of service");
 }
 
-/// Without it a machine whose node comes and goes would be a purchase each time, hundreds a day.
+/// A flapping node would otherwise cause hundreds of launches per day.
 #[tokio::test(flavor = "current_thread")]
-async fn one_that_was_bought_for_nothing_counts_towards_the_hour() {
+async fn cancelled_replacement_counts_toward_hourly_limit() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.reconcile(&mut replacer(&world));
@@ -56,9 +55,8 @@ async fn one_that_was_bought_for_nothing_counts_towards_the_hour() {
     assert_eq!(held(&world, "a"), "as many machines as may be in an hour were replaced");
 }
 
-/// Without it one crashed job, or one bad rule, would replace a whole pool of machines that are well.
 #[tokio::test(flavor = "current_thread")]
-async fn a_mass_of_unhealthy_nodes_waits_for_a_person() {
+async fn mostly_unhealthy_pool_holds_replacements_until_operator_acts() {
     use navarch_proto::fleet::{BreakerForce, BreakerScope, OverrideBreaker, UncordonNode};
 
     let world = roomy(10);
@@ -84,7 +82,11 @@ async fn a_mass_of_unhealthy_nodes_waits_for_a_person() {
         }
     };
     force_all(BreakerForce::Closed, 60_000);
-    assert_eq!(planned(&world), ["order for a1"], "a person has looked; the budget holds");
+    assert_eq!(
+        planned(&world),
+        ["order for a1"],
+        "the operator has overridden the hold, but the disruption budget still applies"
+    );
     force_all(BreakerForce::None, 0);
     let node_id = "m-a6".to_owned();
     world.accept(Kind::UncordonNode(UncordonNode { node_id, ..UncordonNode::default() }));
@@ -92,10 +94,8 @@ async fn a_mass_of_unhealthy_nodes_waits_for_a_person() {
     assert_eq!(world.events("replacement"), ["replacement-held"]);
 }
 
-/// Without it a machine that an operator drained, to look at it or to restart it, would be ended beside the budgets, in a
-/// pool that is paused as well.
 #[tokio::test(flavor = "current_thread")]
-async fn a_drain_of_an_operator_begins_no_replacement() {
+async fn node_drained_by_operator_is_not_replaced_in_paused_pool() {
     use navarch_proto::fleet::{DrainNode, PausePool};
 
     let world = running(&["a"]);
@@ -113,7 +113,7 @@ async fn a_drain_of_an_operator_begins_no_replacement() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_failed_driver_gets_its_grace_period_with_unhealthy_after_1() {
+async fn failed_gpu_driver_gets_grace_period_even_with_unhealthy_after_1() {
     let world = TestFleet::new(vec![PoolSpec { unhealthy_after: 1, ..pool("a", 1, 2) }]);
     world.running("a1", "a");
     world.accept(Kind::RecordVerdict(navarch_proto::fleet::RecordVerdict {

@@ -17,16 +17,16 @@ fn replacer(world: &TestFleet) -> Replacer {
     Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness))
 }
 
-/// Everybody who is not lost beats: silence is not what these tests are about.
-fn beat(world: &TestFleet) {
+/// Sends heartbeats for all nodes that are not lost, so that silence does not affect the test.
+fn heartbeat(world: &TestFleet) {
     for node in world.fleet().nodes().filter(|node| !node.is_lost()) {
-        world.beat(node.id.as_str(), 50.0);
+        world.heartbeat(node.id.as_str(), 50.0);
     }
 }
 
-/// The next steps; holds apart, which tests look at where they matter.
+/// Returns the replacer's next steps, without hold updates.
 fn planned(world: &TestFleet) -> Vec<String> {
-    beat(world);
+    heartbeat(world);
     let mut number = 0;
     let new_id = || {
         number += 1;
@@ -36,9 +36,9 @@ fn planned(world: &TestFleet) -> Vec<String> {
     steps.into_iter().filter(|step| !step.starts_with("hold-replacement")).collect()
 }
 
-/// Why replacement in the pool waits, as noted.
+/// Runs one pass and returns the pool's replacement hold reason.
 fn held(world: &TestFleet, pool: &str) -> String {
-    beat(world);
+    heartbeat(world);
     world.reconcile(&mut replacer(world));
     world.fleet().pool(pool).unwrap().replacement_held.to_string()
 }
@@ -54,21 +54,22 @@ fn lose(world: &TestFleet, node_id: &str) {
     }));
 }
 
-/// A second later, a lost node beats again.
+/// Advances one second and marks a lost node as seen again.
 async fn find(world: &TestFleet, node_id: &str) {
     world.advance(1).await;
     let (node_id, seen_ms) = (node_id.to_owned(), world.now_ms());
     world.accept(Kind::ClearLost(ClearLost { node_id, seen_ms }));
 }
 
-/// Pools of three running machines each, at their targets and without room for another; any number of them may be
-/// replaced an hour.
+/// Returns a fleet whose pools each have three running instances, no room to grow and no hourly
+/// replacement limit.
 fn running(pools: &[&str]) -> TestFleet {
     let tight = |name: &&str| PoolSpec { replace_per_hour_percent: 100, ..pool(name, 3, 3) };
     with_machines(pools.iter().map(tight).collect(), 3)
 }
 
-/// A pool `a` of `count` running machines, with room for as many more, and the budgets that are the default.
+/// Returns a fleet whose pool `a` has `count` running instances, room to double and the default
+/// disruption budget.
 fn roomy(count: u32) -> TestFleet {
     with_machines(vec![pool("a", count, 2 * count)], count)
 }
@@ -84,9 +85,8 @@ fn with_machines(pools: Vec<PoolSpec>, count: u32) -> TestFleet {
     world
 }
 
-/// Without it two machines of a pool would be out of service at once by our own hand.
 #[tokio::test(flavor = "current_thread")]
-async fn one_a_pool_at_a_time() {
+async fn small_pool_replaces_one_machine_at_a_time() {
     let world = running(&["a", "b"]);
     for node in ["m-a1", "m-a2", "m-b3"] {
         lose(&world, node);
@@ -103,16 +103,15 @@ async fn one_a_pool_at_a_time() {
     assert_eq!(planned(&world), [""; 0], "terminating");
     world.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
     assert_eq!(planned(&world), [""; 0], "below the target");
-    world.bought("a4", "a");
+    world.launched("a4", "a");
     assert_eq!(planned(&world), [""; 0], "booting");
     world.register("m-a4", "z1", None);
     assert_eq!(planned(&world), [fail("a2")]);
 }
 
-/// Without it a machine would be replaced for one bad report, or never, as in the original.
 #[tokio::test(flavor = "current_thread")]
-async fn unhealthy_reports_in_a_row_count() {
-    /// Checks and events.
+async fn replacement_requires_consecutive_unhealthy_reports() {
+    /// The check status and the event status of one health report.
     type Reported = (HealthStatus, HealthStatus);
 
     let table: [(&str, &[Reported], bool); 6] = [
@@ -137,25 +136,24 @@ async fn unhealthy_reports_in_a_row_count() {
     }
 }
 
-/// Without it a machine whose agent died with its GPU would never be replaced: an event is sent once.
+/// An event is sent only once, and an agent that died with its GPU sends no further reports.
 #[tokio::test(flavor = "current_thread")]
-async fn an_unhealthy_event_is_waited_out_for_ten_minutes() {
+async fn unconfirmed_unhealthy_event_triggers_replacement_after_ten_minutes() {
     let world = running(&["a"]);
     world.report("m-a2", HEALTHY, UNHEALTHY);
     world.advance(599).await;
     assert_eq!(planned(&world), [""; 0]);
     world.advance(1).await;
     assert_eq!(planned(&world), ["drain m-a2"]);
-    // Once drained it fails, and not before.
+    // The instance is failed only after its node has drained.
     world.reconcile(&mut replacer(&world));
     assert_eq!(planned(&world), [""; 0]);
     world.reconcile(&mut world.drainer());
     assert_eq!(planned(&world), ["fail a2 FAILURE_KIND_NODE_UNHEALTHY"]);
 }
 
-/// Without it a good report between drain and end would leave a machine that is paid for, takes no work and stays.
 #[tokio::test(flavor = "current_thread")]
-async fn a_drain_for_a_verdict_is_brought_to_its_end() {
+async fn healthy_report_after_drain_does_not_stop_replacement() {
     let world = running(&["a"]);
     for _ in 0..2 {
         world.report("m-a2", UNHEALTHY, UNKNOWN);
@@ -166,9 +164,8 @@ async fn a_drain_for_a_verdict_is_brought_to_its_end() {
     assert_eq!(planned(&world), ["fail a2 FAILURE_KIND_NODE_UNHEALTHY"]);
 }
 
-/// Without it an operator who clears a verdict would lose the machine all the same.
 #[tokio::test(flavor = "current_thread")]
-async fn a_cleared_verdict_spares_the_machine() {
+async fn clearing_verdict_prevents_replacement() {
     use navarch_proto::fleet::UncordonNode;
 
     let world = running(&["a"]);
@@ -179,9 +176,8 @@ async fn a_cleared_verdict_spares_the_machine() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it we would give somebody else's machine back, or one of a pool that wants none replaced.
 #[tokio::test(flavor = "current_thread")]
-async fn only_machines_of_ours_in_pools_that_want_it() {
+async fn standalone_nodes_and_pools_without_auto_replace_are_skipped() {
     let mut manual = pool("a", 1, 3);
     manual.auto_replace = false;
     let world = TestFleet::new(vec![manual, pool("b", 0, 3)]);
@@ -195,9 +191,8 @@ async fn only_machines_of_ours_in_pools_that_want_it() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a lost machine would wait for the drain of one that still answers.
 #[tokio::test(flavor = "current_thread")]
-async fn a_lost_machine_goes_before_an_unhealthy_one() {
+async fn lost_machine_does_not_wait_for_drain_of_unhealthy_one() {
     let world = running(&["a"]);
     for _ in 0..2 {
         world.report("m-a1", UNHEALTHY, UNKNOWN);
@@ -208,9 +203,8 @@ async fn a_lost_machine_goes_before_an_unhealthy_one() {
     assert_eq!(planned(&world), ["fail a3 FAILURE_KIND_NODE_LOST"]);
 }
 
-/// Without it a pool that lacks machines already would lose more of them.
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_below_its_target_replaces_nothing() {
+async fn pool_below_target_starts_no_replacement() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.accept(Kind::ScalePool(ScalePool {
@@ -222,10 +216,10 @@ async fn a_pool_below_its_target_replaces_nothing() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a machine would be bought in the place of one that its pool has too many of, given back at once as the one too
-/// many, and bought again, for ever.
+/// A replacement in an oversized pool would be scaled down immediately and then launched again, in
+/// a loop.
 #[tokio::test(flavor = "current_thread")]
-async fn what_a_pool_has_too_many_of_is_not_replaced() {
+async fn surplus_machine_is_not_replaced() {
     let world = roomy(3);
     let scale = |target| {
         let pool = "a".to_owned();
@@ -246,7 +240,7 @@ async fn what_a_pool_has_too_many_of_is_not_replaced() {
     assert_eq!(planned(&world).len(), 1, "now it is missed");
 }
 
-/// The id of the order in the place of `id`.
+/// Returns the ID of the instance that replaces instance `id`.
 fn replacement_of(world: &TestFleet, id: &str) -> String {
     world.instance(id).replaced_by.as_ref().expect("it is being replaced").to_string()
 }
@@ -260,9 +254,8 @@ fn come_up(world: &TestFleet, id: &str) {
     world.register(&format!("m-{id}"), "z1", None);
 }
 
-/// Without it a pool would be short of a machine for as long as a new one takes to boot.
 #[tokio::test(flavor = "current_thread")]
-async fn with_room_the_new_machine_comes_first() {
+async fn replacement_is_launched_before_drain_if_pool_has_room() {
     let world = roomy(3);
     world.report("m-a2", HEALTHY, UNHEALTHY);
     world.report("m-a2", HEALTHY, UNKNOWN);
@@ -281,9 +274,8 @@ async fn with_room_the_new_machine_comes_first() {
     assert_eq!(world.fleet().pool_counts("a").size(), 3);
 }
 
-/// Without it a node that beats again, or that an operator cleared, would lose its machine all the same.
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_that_is_well_again_is_kept() {
+async fn recovered_node_cancels_its_replacement() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.reconcile(&mut replacer(&world));
@@ -292,7 +284,8 @@ async fn a_machine_that_is_well_again_is_kept() {
     assert_eq!(world.fleet().pool_counts("a").size(), 4, "{new} is surplus");
     assert_eq!(planned(&world), [""; 0]);
     assert_eq!(world.events("replacement"), ["replacement-cancelled"]);
-    // One bad report was no reason to replace it: that it was lost meanwhile does not make it one.
+    // One unhealthy report does not justify a replacement, even if the node was briefly lost
+    // afterwards.
     world.report("m-a2", UNHEALTHY, UNKNOWN);
     lose(&world, "m-a2");
     world.reconcile(&mut replacer(&world));
@@ -301,22 +294,24 @@ async fn a_machine_that_is_well_again_is_kept() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it the replacement of a machine whose checks fail now and then would be given back and bought again, for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_good_report_does_not_call_a_replacement_off() {
+async fn healthy_report_does_not_cancel_started_replacement() {
     let world = roomy(3);
     world.report("m-a2", UNHEALTHY, UNKNOWN);
     world.report("m-a2", UNHEALTHY, UNKNOWN);
     world.reconcile(&mut replacer(&world));
     world.report("m-a2", HEALTHY, UNKNOWN);
-    assert_eq!(planned(&world), [""; 0], "the verdict stands, and the new one is on its way");
+    assert_eq!(
+        planned(&world),
+        [""; 0],
+        "the verdict is still latched, and the replacement is launching"
+    );
     come_up(&world, &replacement_of(&world, "a2"));
     assert_eq!(planned(&world), ["drain m-a2"]);
 }
 
-/// Without it a failed order would leave a broken machine in service for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_replacement_that_fails_is_ordered_again() {
+async fn failed_replacement_launch_is_retried_after_backoff() {
     let world = roomy(3);
     lose(&world, "m-a1");
     world.reconcile(&mut replacer(&world));
@@ -341,10 +336,9 @@ mod preflight_of_machines;
 #[path = "repairs_test.rs"]
 mod repairs_of_agents;
 
-/// Without it a dead machine would keep the only place that can be had, as in a reservation that is paid for, and the pool be one short
-/// for ever.
+/// A full reservation has no spare capacity until the lost machine is terminated.
 #[tokio::test(flavor = "current_thread")]
-async fn where_nothing_is_sold_the_dead_machine_goes_first() {
+async fn lost_machine_is_removed_first_when_provider_has_no_capacity() {
     let world = roomy(4);
     lose(&world, "m-a1");
     assert_eq!(planned(&world), ["order for a1"]);
@@ -359,9 +353,8 @@ async fn where_nothing_is_sold_the_dead_machine_goes_first() {
     assert_eq!(planned(&world), ["fail a1 FAILURE_KIND_NODE_LOST"]);
 }
 
-/// Without it a pause would not keep a machine that has begun to be replaced.
 #[tokio::test(flavor = "current_thread")]
-async fn a_paused_pool_ends_nothing() {
+async fn paused_pool_fails_no_lost_machine() {
     let world = running(&["a"]);
     lose(&world, "m-a1");
     let pool = "a".to_owned();

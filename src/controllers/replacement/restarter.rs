@@ -16,8 +16,8 @@ use crate::{
 
 const NAME: &str = "restarter";
 
-/// Has providers restart machines whose agents are silent, each once: what was asked for and not answered is not asked for again, and
-/// the machine is replaced if it does not come back.
+/// The controller that restarts lost machines through their provider. Each restart is requested at
+/// most once, and a machine that does not come back is replaced.
 pub(crate) struct Restarter {
     providers: Arc<Providers>,
 }
@@ -27,7 +27,7 @@ impl Restarter {
         Self { providers }
     }
 
-    /// Notes first that the provider is asked, then asks.
+    /// Marks the restart command as delivered in the log, then calls the provider.
     async fn restart(
         &self,
         leader: &LeaderSession,
@@ -36,12 +36,11 @@ impl Restarter {
     ) {
         let node_id = command.node_id.as_str().to_owned();
         let command_id = command.id.to_string();
-        let told =
+        let delivered =
             MarkDelivered { node_id: node_id.clone(), command_ids: vec![command_id.clone()] };
         let before = report.failed;
-        let goes_on = leader.carry_out([Kind::MarkDelivered(told)], report).await;
-        if goes_on.is_break() || report.failed > before || !is_wanted(&leader.view().fleet, command)
-        {
+        let flow = leader.apply_steps([Kind::MarkDelivered(delivered)], report).await;
+        if flow.is_break() || report.failed > before || !is_wanted(&leader.view().fleet, command) {
             return;
         }
         let why = match self.ask(leader, instance).await {
@@ -60,7 +59,7 @@ impl Restarter {
             error: why,
             ..AcknowledgeCommand::default()
         };
-        let _ = leader.carry_out([Kind::AcknowledgeCommand(ended)], report).await;
+        let _ = leader.apply_steps([Kind::AcknowledgeCommand(ended)], report).await;
     }
 
     async fn ask(
@@ -76,7 +75,7 @@ impl Restarter {
         leader.crash_point("restart", "before");
         let answer = permitted.restart(provider_ref.as_str(), leader.session()).await;
         leader.crash_point("restart", "after");
-        let answer = provider.heed(answer)?;
+        let answer = provider.record_retry_after(answer)?;
         if answer == Restart::NotOffered {
             provider.restarts_none();
         }
@@ -84,15 +83,16 @@ impl Restarter {
     }
 }
 
-/// Whether the node is still silent: one that is heard from again may have work.
+/// Returns whether the restart command is still open and its node is still lost. A recovered node
+/// may be running work.
 fn is_wanted(fleet: &FleetState, command: &NodeCommand) -> bool {
     let is_open = fleet.command(command.id.as_str()).is_some_and(|one| one.state.is_open());
     is_open && fleet.node(command.node_id.as_str()).is_some_and(|node| node.is_lost())
 }
 
-/// The restarts that a provider is to be asked for.
+/// Returns the queued provider restart commands of lost nodes, with their instances.
 fn due(fleet: &FleetState) -> Vec<(Arc<Instance>, Arc<NodeCommand>)> {
-    let lost = fleet.nodes_wanting_attention().filter(|node| node.is_lost());
+    let lost = fleet.inactive_nodes().filter(|node| node.is_lost());
     let due = lost.filter_map(|node| {
         let instance = fleet.instance_of(node)?;
         let mut open = fleet.commands_for_agent(node.id.as_str());

@@ -7,8 +7,8 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
 use navarch_scaling::{
-    Autoscalers, Cause, Decision, Gates, Limits, PoolView,
-    metrics_source::{AutoscalerPass, Found, MetricsQuery, Sources, in_service},
+    Autoscalers, Cause, Decision, Limits, PoolView, ScalingHolds,
+    metrics_source::{AutoscalerPass, MetricsQuery, ResolvedMetrics, Sources, in_service},
     to_inputs, with_demand,
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -24,22 +24,24 @@ use crate::{
 
 const NAME: &str = "autoscaler";
 
-/// Sets each pool's target to what its autoscaler asks for, within the pool's limits.
+/// The controller that sets each pool's target to its strategy's decision, within the pool's
+/// limits.
 pub(crate) struct Autoscaler {
     metrics: Arc<Sources>,
     autoscalers: Autoscalers,
     schedulers: Schedulers,
 }
 
-/// The figures of the pools that need any, by name, each with the ceiling of a utilization that is partly unknown.
-type Gathered<'a> = BTreeMap<&'a str, (Found, Option<f64>)>;
+/// The metrics of each pool that needs any, by pool name. If some nodes' utilization is unknown,
+/// the second value is an upper bound for the pool's.
+type Gathered<'a> = BTreeMap<&'a str, (ResolvedMetrics, Option<f64>)>;
 
-/// A pool's machines that run but are no capacity.
+/// Counts of a pool's running instances that provide no capacity.
 #[derive(Clone, Copy, Default)]
 struct UnavailableCounts {
-    /// Drained, lost or unhealthy.
+    /// Number of instances whose node is drained, lost or unhealthy.
     out_of_service: u32,
-    /// Those that the replacer will see to.
+    /// Number of instances that the replacer will repair or replace.
     to_be_replaced: u32,
 }
 
@@ -48,30 +50,30 @@ impl Autoscaler {
         Self { metrics, autoscalers, schedulers: Schedulers::default() }
     }
 
-    /// The same, which goes by what schedulers say.
-    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
+    /// Makes the controller use the demand that schedulers report.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 
-    /// Asks for what the strategies go by, for all pools at once, so that a source that is slow for one holds up
-    /// the others but once.
+    /// Queries the metrics of all pools concurrently, so that the delays of a slow source do not
+    /// add up.
     async fn gather<'a>(&self, fleet: &'a FleetState, now_ms: u64) -> Gathered<'a> {
-        let questions = pools(fleet).filter_map(|pool| {
+        let queries = pools(fleet).filter_map(|pool| {
             let needs = self.autoscalers.needs(pool);
             (!needs.is_none()).then_some(MetricsQuery { fleet, pool, needs, now_ms })
         });
-        let questions: Vec<_> = questions.collect();
-        let busy = questions.iter().filter(|question| question.needs.utilization);
-        let busy: Vec<_> = busy.map(|question| question.pool).collect();
+        let queries: Vec<_> = queries.collect();
+        let busy = queries.iter().filter(|query| query.needs.utilization);
+        let busy: Vec<_> = busy.map(|query| query.pool).collect();
         self.metrics.prepare(AutoscalerPass { fleet, pools: &busy, now_ms });
-        let asked = questions.into_iter().map(|question| async move {
-            (question.pool.name.as_str(), self.metrics.ask_with_ceiling(question).await)
+        let results = queries.into_iter().map(|query| async move {
+            (query.pool.name.as_str(), self.metrics.query_with_ceiling(query).await)
         });
-        join_all(asked).await.into_iter().collect()
+        join_all(results).await.into_iter().collect()
     }
 }
 
-/// Those that stay.
+/// Returns the configured pools that are not retiring.
 fn pools(fleet: &FleetState) -> impl Iterator<Item = &PoolSpec> {
     let all = fleet.spec().map_or(&[][..], |spec| &spec.pools);
     all.iter().filter(|pool| !pool.retiring)
@@ -83,34 +85,35 @@ fn plan(
     (autoscalers, schedulers): (&Autoscalers, &Schedulers),
     now_ms: u64,
 ) -> Vec<Kind> {
-    let ailing = ailing(fleet, now_ms);
+    let unavailable = unavailable(fleet, now_ms);
     let decide = |spec: &PoolSpec| {
         let name = spec.name.as_str();
-        let pool = fleet.pool(name).filter(|pool| !rests(spec, pool, autoscalers, now_ms))?;
+        let pool = fleet.pool(name).filter(|pool| !is_steady(spec, pool, autoscalers, now_ms))?;
         let (found, ceiling) = gathered.get(name).cloned().unwrap_or_default();
-        let ailing = ailing.get(name).copied().unwrap_or_default();
+        let unavailable = unavailable.get(name).copied().unwrap_or_default();
         let demand = match schedulers.of(fleet, &pool.name, now_ms) {
             _ if !spec.autoscaling.as_ref().is_some_and(needs_demand) => None,
-            // Its first answer comes within seconds.
+            // The pool is skipped, because the scheduler's first response arrives within seconds.
             SchedulerAnswer::NotYet => return None,
             SchedulerAnswer::NoScheduler => Some(Demand::default()),
             SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why }),
-            SchedulerAnswer::Said(view) => Some(demand_of(fleet, spec, &view)),
+            SchedulerAnswer::Fresh(view) => Some(demand_of(fleet, spec, &view)),
         };
         let filled = demand.as_ref().map(|demand| filled(spec, demand));
         let spec = filled.as_ref().unwrap_or(spec);
-        let mut view = PoolView { now_ms, ..view(fleet, (spec, pool), found, ailing) };
+        let mut view = PoolView { now_ms, ..view(fleet, (spec, pool), found, unavailable) };
         if autoscalers.needs(spec).history {
             view.provisioning_delay_ms = provisioning_delay_ms(fleet, name);
         }
-        let gates = Gates {
+        let gates = ScalingHolds {
             scale_up_after_ms: pool.cooldown.up.map_or(0, LogTime::as_ms),
             scale_down_after_ms: pool.cooldown.down.map_or(0, LogTime::as_ms),
             hold_until_ms: pool.hold_until.map_or(0, LogTime::as_ms),
         };
         let decision =
             decide_safely(&mut view, ceiling, |view| autoscalers.plan(spec, view, gates));
-        // What is not bought while a breaker is open must not be bought when it closes: the nodes may serve again by then.
+        // The target is not raised for unhealthy nodes while a breaker is open, because they may
+        // have recovered by the time it closes.
         let stopped = fleet.pool_stopped_by(name, LogTime::from_ms(now_ms)).is_some();
         let waits = pool.paused || (decision.cause == Cause::Repair && stopped);
         let decided = proposal(pool, view.limits, decision).filter(|_| !waits)?;
@@ -120,8 +123,9 @@ fn plan(
     pools(fleet).filter_map(decide).collect()
 }
 
-/// Decides by the known utilization, but shrinks a pool only if that is also right when its nodes of unknown utilization are fully
-/// busy. Otherwise the pool has no data, and `view` is changed to record that.
+/// Decides from the known utilization, but scales down only if that would also be right with all
+/// unknown nodes fully busy. Otherwise the decision is "no data", and `view` is updated to record
+/// that.
 fn decide_safely(
     view: &mut PoolView,
     ceiling: Option<f64>,
@@ -141,33 +145,35 @@ fn decide_safely(
     Decision::no_data(&PoolView { limits: decision.limits, ..view.clone() }, reason)
 }
 
-/// A pool whose strategy has what the scheduler told.
+/// Returns a copy of the pool's configuration with the scheduler's demand filled into its strategy.
 fn filled(spec: &PoolSpec, demand: &Demand) -> PoolSpec {
     let autoscaling = spec.autoscaling.as_ref().map(|strategy| with_demand(strategy, demand));
     PoolSpec { autoscaling, ..spec.clone() }
 }
 
-/// Whether nothing but limits decides, and they were found to hold: a pool that rests costs nothing.
-fn rests(spec: &PoolSpec, pool: &Pool, autoscalers: &Autoscalers, now_ms: u64) -> bool {
+/// Returns whether the pool has no strategy and its target is steady within its limits, so that the
+/// pass can skip it.
+fn is_steady(spec: &PoolSpec, pool: &Pool, autoscalers: &Autoscalers, now_ms: u64) -> bool {
     let limits = Limits { min: spec.min_nodes, max: spec.max_nodes };
     let last = pool.decision.as_ref().map(|last| last.cause.as_str());
     let held = pool.hold_until.is_some_and(|until| now_ms < until.as_ms());
     let holds = limits.clamp(pool.target) == pool.target;
-    autoscalers.know_limits_alone(spec) && holds && !held && last == Some(Cause::Steady.as_str())
+    autoscalers.has_only_limits(spec) && holds && !held && last == Some(Cause::Steady.as_str())
 }
 
-/// Whoever is not at work wants attention, so that a healthy fleet is never walked.
-fn ailing(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCounts> {
+/// Counts each pool's unavailable instances. Only inactive nodes are scanned, so a healthy fleet
+/// costs nothing.
+fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCounts> {
     let mut pools: BTreeMap<&str, UnavailableCounts> = BTreeMap::new();
-    for node in fleet.nodes_wanting_attention() {
+    for node in fleet.inactive_nodes() {
         let instance = fleet.instance_of(node);
-        // A record that is kept of a machine which is gone is no capacity that lacks.
+        // The retained record of a terminated instance does not count as missing capacity.
         let Some(instance) = instance.filter(|one| one.state == InstanceState::Running) else {
             continue;
         };
-        let ailing = pools.entry(instance.pool.as_str()).or_default();
-        ailing.out_of_service += u32::from(!in_service(node));
-        ailing.to_be_replaced += u32::from(candidate(fleet, node, now_ms).is_some());
+        let unavailable = pools.entry(instance.pool.as_str()).or_default();
+        unavailable.out_of_service += u32::from(!in_service(node));
+        unavailable.to_be_replaced += u32::from(candidate(fleet, node, now_ms).is_some());
     }
     pools
 }
@@ -175,19 +181,20 @@ fn ailing(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCounts> 
 fn view(
     fleet: &FleetState,
     (spec, pool): (&PoolSpec, &Pool),
-    found: Found,
-    ailing: UnavailableCounts,
+    found: ResolvedMetrics,
+    unavailable: UnavailableCounts,
 ) -> PoolView {
     let counts = fleet.pool_counts(&spec.name);
-    // Strategies compare the size with the target, which has no spares.
+    // Spares are subtracted because strategies compare the size with the target, which excludes
+    // spares.
     let spares =
         fleet.wanted_spares(&spec.name, pool.target).min(counts.size().saturating_sub(pool.target));
     PoolView {
         target: pool.target,
         size: counts.size() - spares,
-        healthy: counts.running.saturating_sub(ailing.out_of_service),
+        healthy: counts.running.saturating_sub(unavailable.out_of_service),
         booting: counts.provisioning + counts.pending_registration,
-        replacing: counts.terminating + counts.failed_with_machine + ailing.to_be_replaced,
+        replacing: counts.terminating + counts.failed_with_machine + unavailable.to_be_replaced,
         limits: Limits { min: spec.min_nodes, max: spec.max_nodes },
         utilization: found.utilization,
         history: found.history,
@@ -198,9 +205,9 @@ fn view(
     }
 }
 
-/// A decision is told when it changes the target, or is of another kind than the last one: the journal holds changes,
-/// not opinions. A pool that holds for lack of figures says so once a reason. A schedule's window may be wider than
-/// the pool, whose own limits hold in any case.
+/// Returns a proposal if the decision changes the target or its cause, or gives a new reason for
+/// missing data. Repeated decisions are not logged. The target is clamped because a schedule window
+/// may exceed the pool's limits.
 fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTarget> {
     let target = limits.clamp(decision.target);
     let starts_cooldown = decision.starts_cooldown();
@@ -208,8 +215,8 @@ fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTa
     reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES));
     let last = pool.decision.as_ref().map_or("", |last| last.cause.as_str());
     let cause = decision.cause.as_str();
-    let tells = cause != last || (decision.cause == Cause::NoData && *pool.reason != *reason);
-    (target != pool.target || tells).then(|| SetPoolTarget {
+    let is_new = cause != last || (decision.cause == Cause::NoData && *pool.reason != *reason);
+    (target != pool.target || is_new).then(|| SetPoolTarget {
         pool: pool.name.as_str().to_owned(),
         target,
         start_cooldown: starts_cooldown,
@@ -240,7 +247,7 @@ impl Controller for Autoscaler {
         let now_ms = leader.now_ms();
         let gathered = self.gather(&fleet, now_ms).await;
         let steps = plan(&fleet, &gathered, (&self.autoscalers, &self.schedulers), now_ms);
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

@@ -35,15 +35,18 @@ fn autoscaler(world: &TestFleet) -> Autoscaler {
     Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default())
 }
 
-/// What a pass would propose. The figures are at hand, so it does not wait.
+/// Returns the proposals that one pass would make. The test's metrics sources respond immediately.
 fn steps(world: &TestFleet) -> Vec<Kind> {
     let (fleet, now_ms) = (world.fleet(), world.now_ms());
     let autoscaler = autoscaler(world);
-    let gathered = autoscaler.gather(&fleet, now_ms).now_or_never().expect("a source waits");
+    let gathered = autoscaler
+        .gather(&fleet, now_ms)
+        .now_or_never()
+        .expect("a metrics source did not respond immediately");
     plan(&fleet, &gathered, (&Autoscalers::default(), &Schedulers::default()), now_ms)
 }
 
-/// The changes of targets among them.
+/// Returns the planned steps that change a pool's target.
 fn planned(world: &TestFleet) -> Vec<String> {
     let fleet = world.fleet();
     let changes = |step: &Kind| match step {
@@ -56,9 +59,8 @@ fn planned(world: &TestFleet) -> Vec<String> {
     words(&steps)
 }
 
-/// Without it nobody could ask later why a pool was left as it was, or the journal would fill with the same opinion.
 #[tokio::test(flavor = "current_thread")]
-async fn decisions_are_kept_with_what_they_were_made_from() {
+async fn each_new_decision_is_recorded_once_with_its_inputs() {
     let world = running(scaled(1, 4), 3, 90.0);
     let last = |world: &TestFleet| {
         let fleet = world.fleet();
@@ -69,19 +71,18 @@ async fn decisions_are_kept_with_what_they_were_made_from() {
     assert_eq!(pass(&world), 1);
     assert_eq!(last(&world), ("demand".to_owned(), 4, 3, Some(90.0)));
     world.running("i4", "a");
-    beat(&world, 4, 10.0);
-    assert_eq!(pass(&world), 1, "it would scale down, and may not yet");
+    heartbeat(&world, 4, 10.0);
+    assert_eq!(pass(&world), 1, "the cooldown blocks the scale-down");
     assert_eq!(last(&world).0, "cooldown");
-    assert_eq!(pass(&world), 0, "told once");
-    beat(&world, 4, 95.0);
+    assert_eq!(pass(&world), 0, "the decision must be recorded only once");
+    heartbeat(&world, 4, 95.0);
     assert_eq!(pass(&world), 1);
     assert_eq!(last(&world).0, "at-limit");
     assert_eq!(world.events("pool-decided").len(), 3);
 }
 
-/// Without it an operator who freezes a pool could not be sure that nothing is bought or given back.
 #[tokio::test(flavor = "current_thread")]
-async fn a_paused_pool_is_left_alone() {
+async fn paused_pool_is_neither_scaled_nor_repaired() {
     use navarch_proto::fleet::PausePool;
 
     use crate::{
@@ -102,7 +103,7 @@ async fn a_paused_pool_is_left_alone() {
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
     world.reconcile(&mut Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)));
     assert_eq!(pass(&world), 0);
-    assert_eq!(occupancy(&world), 3, "nothing is bought");
+    assert_eq!(occupancy(&world), 3, "nothing may be launched");
     scale(&world, 1, 0);
     world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
     assert_eq!(world.node("m-i2").administrative.to_string(), "active");
@@ -113,9 +114,8 @@ async fn a_paused_pool_is_left_alone() {
     assert_eq!(world.events("pool-pause").len() + world.events("pool-resume").len(), 2);
 }
 
-/// Without it a health check that fails everywhere would leave a larger pool behind, once it is mended.
 #[tokio::test(flavor = "current_thread")]
-async fn an_open_breaker_keeps_a_pool_from_growing_for_its_unhealthy_nodes() {
+async fn open_breaker_blocks_scale_up_for_unhealthy_nodes() {
     use navarch_proto::fleet::{BreakerScope, RecordBreaker};
 
     let world = running(PoolSpec { auto_replace: false, ..scaled(3, 6) }, 3, 50.0);
@@ -140,9 +140,8 @@ async fn an_open_breaker_keeps_a_pool_from_growing_for_its_unhealthy_nodes() {
     assert_eq!(planned(&world).len(), 1);
 }
 
-/// Without it nodes that take no work until somebody clears them would count as capacity, after one good report.
 #[tokio::test(flavor = "current_thread")]
-async fn nodes_whose_unhealthy_verdict_stands_are_no_capacity() {
+async fn nodes_with_latched_unhealthy_verdict_do_not_count_as_capacity() {
     let world = running(PoolSpec { auto_replace: false, ..scaled(3, 6) }, 3, 50.0);
     for status in [HealthStatus::Unhealthy, HealthStatus::Unhealthy, HealthStatus::Healthy] {
         world.report("m-i1", status, HealthStatus::Unknown);
@@ -154,26 +153,26 @@ fn pass(world: &TestFleet) -> u32 {
     world.reconcile(&mut autoscaler(world)).steps
 }
 
-/// A pool of `count` running machines, all wanted, with that utilisation.
+/// Returns a fleet whose pool has a target of `count` and as many running instances at
+/// `utilization`.
 fn running(spec: PoolSpec, count: u32, utilization: f64) -> TestFleet {
     let world = TestFleet::new(vec![spec]);
     scale(&world, count, 0);
     for number in 1..=count {
         world.running(&format!("i{number}"), "a");
     }
-    beat(&world, count, utilization);
+    heartbeat(&world, count, utilization);
     world
 }
 
-fn beat(world: &TestFleet, count: u32, utilization: f64) {
+fn heartbeat(world: &TestFleet, count: u32, utilization: f64) {
     for number in 1..=count {
-        world.beat(&format!("m-i{number}"), utilization);
+        world.heartbeat(&format!("m-i{number}"), utilization);
     }
 }
 
-/// Without it a pool would not follow its load, or the journal would fill with opinions.
 #[tokio::test(flavor = "current_thread")]
-async fn only_a_changed_target_is_proposed() {
+async fn target_changes_only_outside_utilization_thresholds() {
     for (utilization, expected) in
         [(90.0, vec!["target a 4"]), (80.0, vec![]), (20.0, vec![]), (10.0, vec!["target a 2"])]
     {
@@ -182,22 +181,20 @@ async fn only_a_changed_target_is_proposed() {
     }
 }
 
-/// Without it a pool would take a step each time it is looked at, on one and the same load.
 #[tokio::test(flavor = "current_thread")]
-async fn a_step_starts_a_cooldown_that_holds_to_the_second() {
+async fn scaling_step_blocks_next_step_until_cooldown_ends() {
     let world = running(scaled(1, 6), 3, 90.0);
     assert_eq!(pass(&world), 1);
     world.running("i4", "a");
     world.advance(299).await;
-    beat(&world, 4, 90.0);
+    heartbeat(&world, 4, 90.0);
     assert_eq!(planned(&world), [""; 0]);
     world.advance(1).await;
     assert_eq!(planned(&world), ["target a 5"]);
 }
 
-/// Without it a pool could not grow at once and shrink with patience, over a change of leader too.
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_grows_at_once_and_shrinks_with_patience() {
+async fn scale_up_and_scale_down_have_separate_cooldowns() {
     let patient = PoolSpec {
         scale_up_cooldown_ms: Some(0),
         scale_down_cooldown_ms: Some(900_000),
@@ -207,79 +204,75 @@ async fn a_pool_grows_at_once_and_shrinks_with_patience() {
     assert_eq!(pass(&world), 1);
     world.running("i4", "a");
     world.advance(1).await;
-    beat(&world, 4, 90.0);
-    assert_eq!(planned(&world), ["target a 5"], "up at once");
+    heartbeat(&world, 4, 90.0);
+    assert_eq!(planned(&world), ["target a 5"], "scale-up has no cooldown");
     pass(&world);
     world.running("i5", "a");
     world.new_session();
     world.advance(899).await;
-    beat(&world, 5, 10.0);
+    heartbeat(&world, 5, 10.0);
     pass(&world);
-    assert_eq!(world.fleet().pool("a").unwrap().target, 5, "down not yet");
+    assert_eq!(world.fleet().pool("a").unwrap().target, 5, "the scale-down cooldown has not ended");
     world.advance(1).await;
-    beat(&world, 5, 10.0);
+    heartbeat(&world, 5, 10.0);
     assert_eq!(planned(&world), ["target a 4"]);
 }
 
-/// Without it a new leader would forget the cooldown, and an operator's hold.
 #[tokio::test(flavor = "current_thread")]
-async fn cooldown_and_hold_outlive_the_leader() {
+async fn cooldown_and_operator_hold_survive_leader_change() {
     let mut world = running(scaled(1, 6), 3, 90.0);
     pass(&world);
     world.running("i4", "a");
     world.advance(200).await;
     world.new_session();
     world.advance(99).await;
-    beat(&world, 4, 90.0);
+    heartbeat(&world, 4, 90.0);
     assert_eq!(planned(&world), [""; 0]);
     world.advance(1).await;
     assert_eq!(planned(&world), ["target a 5"]);
     scale(&world, 4, world.now_ms() + 60_000);
     world.new_session();
     world.advance(59).await;
-    beat(&world, 4, 90.0);
+    heartbeat(&world, 4, 90.0);
     assert_eq!(planned(&world), [""; 0]);
     world.advance(1).await;
     assert_eq!(planned(&world), ["target a 5"]);
 }
 
-/// Without it missing figures would be taken for an idle pool, and its machines given back.
 #[tokio::test(flavor = "current_thread")]
-async fn no_data_is_not_zero() {
+async fn missing_utilization_holds_target_instead_of_scaling_down() {
     let world = running(scaled(1, 6), 3, 10.0);
     world.advance(30).await;
-    assert_eq!(planned(&world), ["target a 2"], "as old as its time-out");
+    assert_eq!(planned(&world), ["target a 2"], "utilization is fresh until the heartbeat timeout");
     world.advance(1).await;
-    assert_eq!(planned(&world), [""; 0], "it holds");
-    assert_eq!(pass(&world), 1, "and says so");
+    assert_eq!(planned(&world), [""; 0], "the target must not change");
+    assert_eq!(pass(&world), 1, "the missing data must be recorded");
     assert_eq!(
         &*world.fleet().pool("a").unwrap().reason,
-        "no fresh utilisation (pushed: no report that holds; heartbeats: no node in service told any \
-         lately): holding 3"
+        "no fresh utilization (pushed: no unexpired report; heartbeats: no node in service has \
+         reported utilization recently): holding 3"
     );
     world.advance(30).await;
-    assert_eq!(steps(&world), [], "once a reason");
-    beat(&world, 3, 50.0);
-    assert_eq!(pass(&world), 1, "no longer than that is so");
+    assert_eq!(steps(&world), [], "each reason must be recorded only once");
+    heartbeat(&world, 3, 50.0);
+    assert_eq!(pass(&world), 1, "fresh data must replace the no-data decision");
     assert_eq!(
         &*world.fleet().pool("a").unwrap().reason,
-        "utilisation 50.0 % (heartbeats 0 s ago) is within 20 to 80 %: stay at 3"
+        "utilization 50.0 % (heartbeats 0 s ago) is within 20 to 80 %: stay at 3"
     );
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a new leader would hold every pool until all nodes have beaten again.
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_starts_with_the_figures_of_the_log() {
+async fn new_leader_scales_on_utilization_from_logged_digest() {
     let mut world = running(scaled(1, 6), 3, 90.0);
     world.reconcile(&mut Digest::new(Arc::clone(&world.liveness)));
     world.new_session();
     assert_eq!(planned(&world), ["target a 4"]);
 }
 
-/// Without it a machine that is gone, or on its way out, would stand for one that is at work.
 #[tokio::test(flavor = "current_thread")]
-async fn machines_that_are_gone_are_no_capacity() {
+async fn terminated_instances_do_not_count_as_capacity() {
     let spec = PoolSpec { auto_replace: false, ..scaled(3, 6) };
     let world = running(spec, 3, 50.0);
     world.register("standalone", "z1", Some("a"));
@@ -292,14 +285,13 @@ async fn machines_that_are_gone_are_no_capacity() {
     world.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
     let fleet = world.fleet();
     let (spec, pool) = (fleet.pool_spec("a").unwrap(), fleet.pool("a").unwrap());
-    let ailing = ailing(&fleet, world.now_ms()).get("a").copied().unwrap_or_default();
-    let view = view(&fleet, (spec, pool), Found::default(), ailing);
+    let unavailable = unavailable(&fleet, world.now_ms()).get("a").copied().unwrap_or_default();
+    let view = view(&fleet, (spec, pool), ResolvedMetrics::default(), unavailable);
     assert_eq!((view.healthy, view.size, view.booting), (2, 2, 0));
 }
 
-/// Without it the autoscaler would buy one more for a machine that the replacer replaces.
 #[tokio::test(flavor = "current_thread")]
-async fn repair_is_left_to_the_replacer() {
+async fn autoscaler_compensates_for_failed_nodes_only_without_auto_replace() {
     for (auto_replace, expected) in [(true, vec![]), (false, vec!["target a 4"])] {
         let spec = PoolSpec { auto_replace, ..scaled(3, 6) };
         let lost = running(spec.clone(), 3, 50.0);
@@ -318,9 +310,8 @@ async fn repair_is_left_to_the_replacer() {
     }
 }
 
-/// Without it a schedule's window that is wider than its pool would be refused every half minute.
 #[tokio::test(flavor = "current_thread")]
-async fn a_window_never_leaves_the_pools_limits() {
+async fn schedule_window_is_clamped_to_pool_limits() {
     let window = Window { start_hour: 0, end_hour: 24, min_nodes: 9, max_nodes: 9, days: vec![] };
     let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
     let autoscaling =
@@ -331,28 +322,25 @@ async fn a_window_never_leaves_the_pools_limits() {
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it a decision on a pool that has changed meanwhile would overrule the operator.
 #[tokio::test(flavor = "current_thread")]
-async fn a_decision_on_an_older_pool_is_no_failure_and_changes_nothing() {
+async fn stale_scaling_decision_does_not_override_operator() {
     let world = running(scaled(1, 6), 3, 90.0);
     let stale = steps(&world);
     scale(&world, 5, 0);
     let mut report = Report::default();
-    let carried = world.leader(NAME).carry_out(stale, &mut report).await;
+    let carried = world.leader(NAME).apply_steps(stale, &mut report).await;
     assert!(carried.is_continue());
     assert_eq!((report.steps, report.failed, report.overtaken), (0, 0, 1));
     assert_eq!(world.fleet().pool("a").unwrap().target, 5);
 }
 
-/// Without it one pool's own autoscaler that panics would leave all others as they are, or nobody would see which
-/// it was.
 #[tokio::test(flavor = "current_thread")]
-async fn an_own_autoscaler_that_panics_holds_its_pool_alone() {
+async fn panicking_custom_autoscaler_affects_only_its_pool() {
     use navarch_scaling::Needs;
 
-    struct Own(&'static str);
+    struct CustomAutoscaler(&'static str);
 
-    impl navarch_scaling::Autoscaler for Own {
+    impl navarch_scaling::Autoscaler for CustomAutoscaler {
         fn name(&self) -> &str {
             self.0
         }
@@ -369,23 +357,23 @@ async fn an_own_autoscaler_that_panics_holds_its_pool_alone() {
 
     let world = TestFleet::new(vec![scaled(1, 4), pool("b", 1, 4)]);
     world.running("i1", "b");
-    world.beat("m-i1", 50.0);
-    let own = |name| Arc::new(Own(name)) as Arc<dyn navarch_scaling::Autoscaler>;
-    let own = [("a".to_owned(), own("x-breaks")), ("b".to_owned(), own("x-three"))];
-    let autoscalers = Autoscalers::new(own.into()).unwrap();
+    world.heartbeat("m-i1", 50.0);
+    let custom = |name| Arc::new(CustomAutoscaler(name)) as Arc<dyn navarch_scaling::Autoscaler>;
+    let custom = [("a".to_owned(), custom("x-breaks")), ("b".to_owned(), custom("x-three"))];
+    let autoscalers = Autoscalers::new(custom.into()).unwrap();
     let mut autoscaler = Autoscaler::new(Arc::clone(&world.metrics), autoscalers);
     let report = world.reconcile(&mut autoscaler);
     assert_eq!((report.steps, report.failed), (2, 0));
     let fleet = world.fleet();
-    let told = |name| {
+    let target_and_reason = |name| {
         let pool = fleet.pool(name).unwrap();
         (pool.target, pool.reason.to_string())
     };
-    assert_eq!(told("a"), (1, "x-breaks: it panicked, no luck: holding 1".to_owned()));
+    assert_eq!(target_and_reason("a"), (1, "x-breaks: it panicked, no luck: holding 1".to_owned()));
     assert_eq!(
-        told("b"),
+        target_and_reason("b"),
         (3, "x-three: 1 samples: 1 to 3".to_owned()),
-        "what it needs is gathered"
+        "the metrics that the autoscaler needs must be gathered"
     );
-    assert_eq!(world.reconcile(&mut autoscaler).steps, 1, "a panic is told once");
+    assert_eq!(world.reconcile(&mut autoscaler).steps, 1, "a panic must be recorded only once");
 }

@@ -1,11 +1,11 @@
-//! The size of pools.
+//! Sets pool sizes and scales pools down.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `autoscaler` | controller: a pool's target is what its strategy says, within its limits |
-//! | `scale_down` | controller: what a pool has above its target is drained and terminated |
-//! | `spares` | controller: spares step in, and nodes above the target become spares |
-//! | `retirement` | controller: a pool or provider that no file has any more goes after its last instance |
+//! | `autoscaler` | the controller that sets each pool's target from its strategy and limits |
+//! | `scale_down` | the controller that drains and terminates instances above the target |
+//! | `spares` | the controller that activates spares and turns surplus nodes into spares |
+//! | `retirement` | the controller that deletes removed pools and providers once they are empty |
 
 pub(super) mod autoscaler;
 pub(super) mod retirement;

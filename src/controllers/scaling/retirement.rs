@@ -9,11 +9,12 @@ use crate::periods::{BUSY_PERIOD, IDLE_PERIOD};
 
 const NAME: &str = "retirement";
 
-/// Drops pools and providers that no file has any more once the last of their machines is gone. `scale_down` drains
-/// the machines and gives them back.
+/// The controller that deletes pools and providers that were removed from the configuration, once
+/// their last machine is gone. `scale_down` drains and terminates the machines.
 #[derive(Default)]
 pub(crate) struct Retirement {
-    /// Since when no machine of a provider that goes is known, in milliseconds of LogTime; dies with the session.
+    /// For each retiring provider, the log time since which it has had no machines. Not kept across
+    /// leader sessions.
     unused_ms: BTreeMap<String, u64>,
 }
 
@@ -38,8 +39,8 @@ impl Retirement {
     }
 }
 
-/// A machine that turns up late could not be given back once its provider is gone: it stays until the orphan sweep
-/// would have found one.
+/// Returns how long an empty retiring provider is kept: long enough for the orphan sweep to find a
+/// late machine, which could not be terminated afterwards.
 fn grace_ms(settings: &Settings) -> u64 {
     settings.orphan_min_age_ms.saturating_add(settings.orphan_sweep_interval_ms.saturating_mul(2))
 }
@@ -65,7 +66,7 @@ impl Controller for Retirement {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let steps = self.plan(&leader.view().fleet, leader.now_ms());
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

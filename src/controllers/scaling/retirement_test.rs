@@ -14,12 +14,13 @@ use crate::{
     testing::{TestFleet, pool, spec},
 };
 
-/// Pool `a` with two machines that run and one that boots, pool `b` with none.
+/// Returns a fleet in which pool `a` has two running instances and one booting, and pool `b` is
+/// empty.
 fn world() -> TestFleet {
     let world = TestFleet::new(vec![pool("a", 3, 9), pool("b", 0, 9)]);
     world.running("i1", "a");
     world.running("i2", "a");
-    world.bought("i3", "a");
+    world.launched("i3", "a");
     world
 }
 
@@ -28,7 +29,7 @@ fn without_a(force: bool) -> Kind {
     Kind::ApplyFleetSpec(ApplyFleetSpec { spec, only_if_unset: false, force, ..Default::default() })
 }
 
-/// Everything that could touch a pool, in turn.
+/// All controllers that can modify a pool, run one after another.
 struct Loops {
     autoscaler: Autoscaler,
     provisioner: Provisioner,
@@ -69,15 +70,14 @@ impl Loops {
     }
 }
 
-/// Without it a removed pool would stay for ever, or its machines be bought anew, or outlive it.
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_goes_after_the_last_of_its_machines() {
+async fn removed_pool_is_deleted_after_its_last_machine_terminates() {
     let world = world();
     world.accept(without_a(true));
     assert_eq!(
         Retirement::default().plan(&world.fleet(), world.now_ms()),
         [],
-        "while machines are there"
+        "the pool must stay while it has machines"
     );
     let mut loops = Loops::new(&world);
     for _ in 0..6 {
@@ -88,13 +88,12 @@ async fn a_pool_goes_after_the_last_of_its_machines() {
     let ends = world.states("a").into_iter().map(|(_, state)| state);
     assert_eq!(ends.collect::<Vec<_>>(), ["terminated"; 3]);
     assert_eq!(world.events("pool-re"), ["pool-retiring", "pool-removed"]);
-    assert_eq!(world.events("node-drained").len(), 2, "who runs is drained first");
-    assert_eq!(world.events("instance-requested").len(), 3, "nothing is bought");
+    assert_eq!(world.events("node-drained").len(), 2, "running nodes must be drained first");
+    assert_eq!(world.events("instance-requested").len(), 3, "nothing new may be launched");
 }
 
-/// Without it a leader that dies in the middle of a removal would leave the rest of it undone.
 #[tokio::test(flavor = "current_thread")]
-async fn a_new_leader_goes_on_where_the_old_one_died() {
+async fn new_leader_resumes_pool_removal() {
     let mut world = world();
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let mut spec = spec(vec![pool("b", 0, 9)]);
@@ -113,10 +112,10 @@ async fn a_new_leader_goes_on_where_the_old_one_died() {
     }
     let (fleet, draining) = (world.fleet(), ["m-i1", "m-i2"]);
     assert_eq!(draining.map(|id| world.node(id).administrative.to_string()), ["draining"; 2]);
-    assert_eq!(fleet.pool_counts("a").occupancy(), 2, "the one that boots had no work");
+    assert_eq!(fleet.pool_counts("a").occupancy(), 2, "the booting instance needs no drain");
     world.new_session();
     let mut loops = Loops::new(&world);
-    // The deadline of the drains is the end of the patience with the workload system.
+    // The drains finish at their deadline, although the workload system never reports them as done.
     world.advance(3_600).await;
     for _ in 0..6 {
         loops.pass(&world);
@@ -126,10 +125,8 @@ async fn a_new_leader_goes_on_where_the_old_one_died() {
     assert_eq!(world.fleet().machines_at("cloud"), 0);
 }
 
-/// Without it machines that drain for a removal would be lost to a pool that is taken back, or a pause would not stop
-/// a removal.
 #[tokio::test(flavor = "current_thread")]
-async fn a_removal_can_be_paused_and_taken_back() {
+async fn pool_removal_can_be_paused_and_cancelled() {
     let world = world();
     world.accept(without_a(true));
     let pause = |paused| {
@@ -151,9 +148,8 @@ async fn a_removal_can_be_paused_and_taken_back() {
     assert_eq!(world.fleet().pool("a").unwrap().target, 2);
 }
 
-/// Without it a provider that no file has any more would be called for ever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_provider_goes_after_the_last_of_its_machines() {
+async fn removed_provider_is_deleted_after_last_machine_and_grace_period() {
     let world = world();
     let mut spec = spec(Vec::new());
     spec.providers.retain(|provider| provider.name == "other");
@@ -172,7 +168,7 @@ async fn a_provider_goes_after_the_last_of_its_machines() {
     }
     assert!(world.fleet().pool("a").is_none());
     assert!(world.fleet().provider_spec("cloud").is_some(), "a machine may turn up late");
-    // The least age of an orphan, and two sweeps.
+    // The grace period is the minimum orphan age plus two sweep intervals.
     world.advance(300 + 2 * 120).await;
     loops.pass(&world);
     assert!(world.fleet().provider_spec("cloud").is_none());

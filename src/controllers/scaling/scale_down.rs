@@ -15,7 +15,7 @@ use navarch_store::{
 use crate::{
     notify::drain_backoff::DrainBackoff,
     periods::DRAIN_DEADLINE_MS,
-    provisioning::shortage::as_noted,
+    provisioning::shortage::truncate_reason,
     replacement::candidate::candidate,
     scheduling::{
         drain_reasons::{above_target, is_scale_down, removal},
@@ -26,8 +26,9 @@ use crate::{
 
 const NAME: &str = "scale-down";
 
-/// Gives back what a pool has too many of, which is all of it when the pool retires: drained first, terminated
-/// afterwards. Of a pool with a scheduler the idle machines go first, and none while the scheduler is silent.
+/// The controller that drains and then terminates a pool's surplus instances, or all instances of a
+/// retiring pool. With a scheduler, idle machines go first, and nothing is removed while the
+/// scheduler is unreachable.
 pub(crate) struct ScaleDown {
     liveness: Arc<Liveness>,
     schedulers: Schedulers,
@@ -39,8 +40,8 @@ impl ScaleDown {
         Self { liveness, schedulers: Schedulers::default(), drain_backoff: DrainBackoff::default() }
     }
 
-    /// The same, which goes by what schedulers say.
-    pub(crate) fn asking(self, schedulers: Schedulers) -> Self {
+    /// Makes the controller choose machines by the work that schedulers report.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
         Self { schedulers, ..self }
     }
 
@@ -48,27 +49,29 @@ impl ScaleDown {
         let (mut steps, mut passed_over) = (Vec::new(), BTreeSet::new());
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
             let Some(pool) = fleet.pool(&spec.name).filter(|pool| !pool.paused) else { continue };
-            let word = self.schedulers.of(fleet, &pool.name, now_ms);
-            steps.extend(note(pool, &word));
+            let answer = self.schedulers.of(fleet, &pool.name, now_ms);
+            steps.extend(note(pool, &answer));
             let surplus = surplus(fleet, &spec.name, pool.target);
-            let view = match &word {
+            let view = match &answer {
                 SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => continue,
                 _ if surplus == 0 => continue,
                 SchedulerAnswer::NoScheduler => None,
-                SchedulerAnswer::Said(view) => Some(&**view),
+                SchedulerAnswer::Fresh(view) => Some(&**view),
             };
             let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
             let mut candidates = removal_order(fleet, (&spec.name, pool.target), last_seen);
             let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
             let occupation =
                 |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-            // An idle machine is waited for, rather than a busy one drained in its place.
+            // Idleness ranks first, so that the pool waits out an idle machine's drain backoff
+            // instead of draining a busy machine.
             candidates.sort_by_cached_key(|one| (occupation(one), is_held(one)));
             let others = candidates.split_off(surplus.min(candidates.len()));
             for instance in candidates.into_iter().filter(|one| !is_held(one)) {
                 let is_busy = occupation(instance) == Occupation::Busy;
                 let step = step(fleet, instance, deadline_ms(spec, now_ms));
-                // Work may have begun on it since its drain ended.
+                // A busy machine is not terminated, because work may have started on it after its
+                // drain finished.
                 let cuts_off = is_busy && matches!(step, Some(Kind::TerminateInstance(_)));
                 steps.extend(step.filter(|_| !cuts_off));
             }
@@ -76,11 +79,12 @@ impl ScaleDown {
                 passed_over.extend(others.into_iter().map(|one| one.id.as_str()));
             }
         }
-        steps.extend(wanted_again(fleet, &passed_over, now_ms));
+        steps.extend(cancel_needless_drains(fleet, &passed_over, now_ms));
         steps
     }
 
-    /// Whether the workload system would not have it drained a while ago: another one goes.
+    /// Returns whether the workload system recently refused to drain the instance's node, so that
+    /// another instance is preferred.
     fn is_held(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
         let node = fleet.node_of_instance(instance.id.as_str());
         node.is_some_and(|node| match node.administrative {
@@ -92,21 +96,23 @@ impl ScaleDown {
     }
 }
 
-/// Notes that a silent scheduler keeps all machines of a pool, or that it answers again.
-fn note(pool: &Pool, word: &SchedulerAnswer) -> Option<Kind> {
-    let reason = match word {
+/// Returns the proposal that sets or clears the pool's scale-down hold, which applies while its
+/// scheduler is unreachable.
+fn note(pool: &Pool, answer: &SchedulerAnswer) -> Option<Kind> {
+    let reason = match answer {
         SchedulerAnswer::NotYet => return None,
-        SchedulerAnswer::NoScheduler | SchedulerAnswer::Said(_) => "",
+        SchedulerAnswer::NoScheduler | SchedulerAnswer::Fresh(_) => "",
         SchedulerAnswer::Silent(why) => why,
     };
-    let reason = as_noted(reason.to_owned());
+    let reason = truncate_reason(reason.to_owned());
     (*pool.scale_down_held != *reason).then(|| {
         let pool = pool.name.to_string();
         Kind::HoldScaleDown(HoldScaleDown { pool, reason })
     })
 }
 
-/// Work may run for weeks: only a limit that the operator chose ends it. The forced removal of a pool is a person's drain.
+/// Returns the deadline for a scale-down drain, or 0 for none. Work may run for weeks, so a
+/// deadline applies only if it is configured or an operator has forced the pool's removal.
 fn deadline_ms(spec: &PoolSpec, now_ms: u64) -> u64 {
     match spec.workload.as_ref().map_or(0, |workload| workload.drain_deadline_ms) {
         0 if spec.retiring => now_ms.saturating_add(DRAIN_DEADLINE_MS),
@@ -115,7 +121,7 @@ fn deadline_ms(spec: &PoolSpec, now_ms: u64) -> u64 {
     }
 }
 
-/// The next step towards giving an instance back; none while its drain goes on.
+/// Returns the next step for removing an instance, or `None` while its node is draining.
 fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kind> {
     let pool = instance.pool.as_str();
     let reason = if fleet.is_retiring(pool) { removal(pool) } else { above_target(pool) };
@@ -143,9 +149,14 @@ fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kin
     }
 }
 
-/// Ends drains that this controller began, where the pool wants the machine after all: its target has been
-/// raised again, another machine has gone meanwhile, or one that is idle goes in its place. One that is to be replaced goes on.
-fn wanted_again(fleet: &FleetState, passed_over: &BTreeSet<&str>, now_ms: u64) -> Vec<Kind> {
+/// Cancels this controller's drains of instances that are needed after all, because the target
+/// rose, another instance is gone, or an idle one goes instead. Drains of instances that are due
+/// for replacement continue.
+fn cancel_needless_drains(
+    fleet: &FleetState,
+    passed_over: &BTreeSet<&str>,
+    now_ms: u64,
+) -> Vec<Kind> {
     let spared = |node: &Arc<Node>| {
         let SchedulingState::Draining(drain) = node.administrative else { return None };
         let instance = fleet.instance_of(node)?;
@@ -156,11 +167,12 @@ fn wanted_again(fleet: &FleetState, passed_over: &BTreeSet<&str>, now_ms: u64) -
         let is_wanted = !surplus || passed_over.contains(instance.id.as_str());
         if is_scale_down(node) && stays && is_wanted { spare(node, drain) } else { None }
     };
-    fleet.nodes_wanting_attention().filter_map(spared).collect()
+    fleet.inactive_nodes().filter_map(spared).collect()
 }
 
-/// Whoever was cordoned before is cordoned again; there a drain that has ended stays as it is. An unhealthy verdict stays: to
-/// clear one is an operator's.
+/// Returns the proposal that cancels a scale-down drain. An earlier cordon is restored, or the node
+/// stays drained if its drain has finished. An unhealthy verdict is kept, because only an operator
+/// may clear it.
 fn spare(node: &Node, drain: Drain) -> Option<Kind> {
     let reason = "the pool is at its target again".to_owned();
     let node_id = node.id.as_str().to_owned();
@@ -207,7 +219,7 @@ impl Controller for ScaleDown {
         let fleet = leader.view().fleet;
         self.drain_backoff.read(&fleet);
         let steps = self.plan(&fleet, leader.now_ms());
-        let _ = leader.carry_out(steps, &mut report).await;
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

@@ -24,18 +24,18 @@ fn pass(world: &TestFleet) {
     world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
 }
 
-/// A pool of `count` running machines, all wanted.
+/// Returns a fleet whose pool has a target of `count` and as many running instances.
 fn running(count: u32) -> TestFleet {
     let world = TestFleet::new(vec![pool("a", 0, 9)]);
     scale(&world, count);
     for number in 1..=count {
         world.running(&format!("i{number}"), "a");
-        world.beat(&format!("m-i{number}"), 50.0);
+        world.heartbeat(&format!("m-i{number}"), 50.0);
     }
     world
 }
 
-/// With a notifier that has to be waited for.
+/// Like `running`, but with a webhook notifier, so that drains do not finish immediately.
 fn running_with_webhook(count: u32) -> TestFleet {
     use navarch_proto::fleet::{ApplyFleetSpec, NotifierSpec};
 
@@ -53,9 +53,8 @@ fn cordon(world: &TestFleet, node_id: &str) {
     world.accept(Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() }));
 }
 
-/// Without it a machine would be taken away under its jobs, or more machines than the pool has too many.
 #[tokio::test(flavor = "current_thread")]
-async fn it_drains_first_and_never_goes_below_the_target() {
+async fn scale_down_drains_before_terminating_and_stops_at_target() {
     let world = running(4);
     assert_eq!(planned(&world), [""; 0]);
     scale(&world, 2);
@@ -69,17 +68,17 @@ async fn it_drains_first_and_never_goes_below_the_target() {
     assert_eq!(world.fleet().pool_counts("a").size(), 2);
 }
 
-/// Without it a busy machine would go while an idle one stays.
 #[tokio::test(flavor = "current_thread")]
-async fn the_least_useful_goes_first() {
+async fn scale_down_removes_least_useful_instances_first() {
     let world = running(6);
     world.advance(1).await;
-    world.bought("i7", "a");
-    world.beat("m-i4", 10.0);
-    world.beat("m-i5", 90.0);
+    world.launched("i7", "a");
+    world.heartbeat("m-i4", 10.0);
+    world.heartbeat("m-i5", 90.0);
     cordon(&world, "m-i3");
     world.report("m-i2", HealthStatus::Unhealthy, HealthStatus::Unknown);
-    // Unregistered and unhealthy, cordoned, least utilised, oldest.
+    // The removal order is: unregistered and unhealthy, then cordoned, then least utilized, then
+    // oldest.
     let order =
         ["terminate i7", "drain m-i2", "drain m-i3", "drain m-i4", "drain m-i1", "drain m-i6"];
     for (surplus, target) in (1..=6).zip((1..=6).rev()) {
@@ -92,46 +91,42 @@ async fn the_least_useful_goes_first() {
     }
 }
 
-/// Without it an order that is not answered could be forgotten while its machine comes up.
 #[tokio::test(flavor = "current_thread")]
-async fn an_unanswered_order_keeps_its_slot() {
+async fn scale_down_leaves_pending_launch_request_alone() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     world.order("i1", "a");
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it machines at work would be ended for orders that may come to nothing, or for a machine that is on its way.
 #[tokio::test(flavor = "current_thread")]
-async fn nothing_that_runs_goes_for_an_order_without_an_answer() {
+async fn pending_launch_requests_do_not_displace_running_instances() {
     let world = running(3);
     scale(&world, 5);
     world.order("i4", "a");
     world.order("i5", "a");
     scale(&world, 2);
-    assert_eq!(planned(&world), ["drain m-i1"], "whatever becomes of the orders");
-    scale(&world, 3);
-    assert_eq!(planned(&world), [""; 0]);
-    world.bought("i6", "a");
     assert_eq!(
         planned(&world),
-        ["terminate i6"],
-        "it is known to be there, and nobody works on it"
+        ["drain m-i1"],
+        "pending launch requests must not count as surplus"
     );
+    scale(&world, 3);
+    assert_eq!(planned(&world), [""; 0]);
+    world.launched("i6", "a");
+    assert_eq!(planned(&world), ["terminate i6"], "a launched instance without a node goes first");
 }
 
-/// Without it the choice would wander while figures change, and more would drain than should go.
 #[tokio::test(flavor = "current_thread")]
-async fn what_drains_stays_chosen() {
+async fn draining_node_stays_selected_when_utilization_changes() {
     let world = running_with_webhook(3);
     scale(&world, 2);
     pass(&world);
-    world.beat("m-i2", 0.0);
+    world.heartbeat("m-i2", 0.0);
     assert_eq!(planned(&world), [""; 0]);
 }
 
-/// Without it machines that are wanted again would stay out of work for ever, counted as if they worked.
 #[tokio::test(flavor = "current_thread")]
-async fn a_drain_of_ours_ends_when_the_machine_is_wanted_again() {
+async fn scale_down_drain_is_cancelled_when_target_rises() {
     let world = running_with_webhook(4);
     cordon(&world, "m-i4");
     scale(&world, 2);
@@ -142,7 +137,7 @@ async fn a_drain_of_ours_ends_when_the_machine_is_wanted_again() {
     assert_eq!(planned(&world), ["refuse-drain m-i1", "refuse-drain m-i4"]);
     pass(&world);
     assert_eq!(["m-i1", "m-i4"].map(administrative), ["active", "cordoned"]);
-    // A drain that has come to its end is lifted, but nobody's cordon with it.
+    // A finished drain is also undone, unless the node was cordoned before it.
     scale(&world, 2);
     pass(&world);
     world.advance(7 * 86_400).await;
@@ -162,15 +157,14 @@ async fn a_drain_of_ours_ends_when_the_machine_is_wanted_again() {
     assert_eq!(["m-i1", "m-i4"].map(administrative), ["drained"; 2]);
     scale(&world, 4);
     assert_eq!(planned(&world), ["uncordon m-i1"]);
-    // What an operator drains is left alone.
+    // A drain requested by an operator is not cancelled.
     let node_id = "m-i2".to_owned();
     world.accept(Kind::DrainNode(DrainNode { node_id, ..DrainNode::default() }));
     assert_eq!(planned(&world), ["uncordon m-i1"]);
 }
 
-/// Without it such a machine would stay drained, paid for and of no use; or nobody would have to look at what it reported.
 #[tokio::test(flavor = "current_thread")]
-async fn one_with_a_verdict_is_taken_back_with_it() {
+async fn cancelled_scale_down_keeps_unhealthy_verdict() {
     let world = running(3);
     for checks in [HealthStatus::Unhealthy, HealthStatus::Healthy] {
         world.report("m-i2", checks, HealthStatus::Unknown);
@@ -184,7 +178,7 @@ async fn one_with_a_verdict_is_taken_back_with_it() {
     pass(&world);
     let node = world.node("m-i2");
     assert_eq!((node.administrative, node.health.latched), (SchedulingState::Active, true));
-    // One that is to be replaced goes on.
+    // The drain of a node that is due for replacement is not cancelled.
     for _ in 0..2 {
         world.report("m-i2", HealthStatus::Unhealthy, HealthStatus::Unknown);
     }

@@ -14,8 +14,9 @@ use crate::{
     scheduling::schedulers::{SchedulerAnswer, Schedulers},
 };
 
-/// Keeps as many nodes of a pool in service as its target: spares step in, and nodes above the target become spares. No budget or
-/// breaker holds that up, because it buys and ends nothing.
+/// The controller that keeps a pool's in-service node count at its target, by activating spares and
+/// turning surplus nodes into spares. It launches and terminates nothing, so neither disruption
+/// budgets nor breakers block it.
 pub(crate) struct Spares {
     liveness: Arc<Liveness>,
     schedulers: Schedulers,
@@ -26,7 +27,8 @@ impl Spares {
         Self { liveness, schedulers }
     }
 
-    /// One step at a time, because each changes what the pools that share spares need.
+    /// Returns only the pool's next step, because each step changes the needs of the pools that
+    /// share its spares.
     fn next_step(&self, fleet: &FleetState, name: &str, now_ms: u64) -> Option<Kind> {
         let pool = fleet.pool(name).filter(|pool| !pool.paused)?;
         if fleet.vacancies(pool) > 0 {
@@ -40,7 +42,7 @@ impl Spares {
         let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
         let mut machines = removal_order(fleet, (name, pool.target), last_seen);
         match self.schedulers.of(fleet, &pool.name, now_ms) {
-            SchedulerAnswer::Said(view) => machines.sort_by_key(|one| view.occupation(fleet, one)),
+            SchedulerAnswer::Fresh(view) => machines.sort_by_key(|one| view.occupation(fleet, one)),
             SchedulerAnswer::NoScheduler => {}
             SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => return None,
         }
@@ -49,7 +51,8 @@ impl Spares {
         Some(Kind::ReserveSpare(ReserveSpare { node_id }))
     }
 
-    /// The spare with the latest heartbeat: the others may have died with the node that they would stand in for.
+    /// Returns the spare with the latest heartbeat, because the others may have failed together
+    /// with the node being replaced.
     fn best_spare(&self, fleet: &FleetState, pool: &Pool) -> Option<String> {
         let spares = fleet.ready_spares(pool.name.as_str());
         let best = spares.max_by_key(|node| self.liveness.last_seen_ms(fleet, node.number))?;
@@ -57,11 +60,11 @@ impl Spares {
     }
 }
 
-/// The pools that want spares, share them, or still have some.
+/// Returns the pools that are configured with spares, share spares, or still have some.
 fn pools(fleet: &FleetState) -> BTreeSet<&str> {
     let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools).iter();
     let configured = specs.filter(|spec| spec.spares > 0 || !spec.spares_from.is_empty());
-    let spares = fleet.nodes_wanting_attention().filter(|node| node.spare_since.is_some());
+    let spares = fleet.inactive_nodes().filter(|node| node.spare_since.is_some());
     let with_spares = spares.filter_map(|node| node.pool.as_ref().map(PoolName::as_str));
     configured.map(|spec| spec.name.as_str()).chain(with_spares).collect()
 }
@@ -97,7 +100,7 @@ impl Controller for Spares {
         for pool in pools(&fleet) {
             while let Some(step) = self.next_step(&leader.view().fleet, pool, leader.now_ms()) {
                 let before = report.steps;
-                if leader.carry_out([step], &mut report).await.is_break() {
+                if leader.apply_steps([step], &mut report).await.is_break() {
                     return report;
                 }
                 if report.steps == before {

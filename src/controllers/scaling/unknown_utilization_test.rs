@@ -18,7 +18,7 @@ use crate::{
 
 const UNKNOWN: f64 = f64::NAN;
 
-/// Returns a reactive pool with a node for each utilization.
+/// Returns a fleet with a reactive pool that has one node per entry of `utilizations`.
 fn fleet(utilizations: &[f64]) -> TestFleet {
     let strategy = Some(Strategy::Reactive(Reactive { scale_up_at: 80.0, scale_down_at: 20.0 }));
     let autoscaling = Some(Autoscaling { strategy });
@@ -26,7 +26,7 @@ fn fleet(utilizations: &[f64]) -> TestFleet {
     let target = u32::try_from(utilizations.len()).unwrap();
     world.accept(Kind::ScalePool(ScalePool { pool: "a".to_owned(), target, ..Default::default() }));
     for (number, utilization) in utilizations.iter().enumerate() {
-        world.bought(&format!("i{number}"), "a");
+        world.launched(&format!("i{number}"), "a");
         let request = Some(RegisterNodeRequest {
             node_id: format!("m-i{number}"),
             provider: "cloud".to_owned(),
@@ -34,7 +34,7 @@ fn fleet(utilizations: &[f64]) -> TestFleet {
             ..RegisterNodeRequest::default()
         });
         world.accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
-        world.beat(&format!("m-i{number}"), *utilization);
+        world.heartbeat(&format!("m-i{number}"), *utilization);
     }
     world
 }
@@ -65,7 +65,12 @@ async fn node_with_one_unknown_gpu_is_removed_last() {
     world.advance(1).await;
     let gpu_metrics = vec![GpuMetrics::default(), GpuMetrics::UNKNOWN];
     let metrics = NodeMetrics { gpu_metrics, ..NodeMetrics::default() };
-    world.liveness.beat(world.node("m-i0").number, world.now_ms(), Some(&metrics), 10_000);
+    world.liveness.record_heartbeat(
+        world.node("m-i0").number,
+        world.now_ms(),
+        Some(&metrics),
+        10_000,
+    );
     world.reconcile(&mut digest);
     let fleet = world.fleet();
     let order =

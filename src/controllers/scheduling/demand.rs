@@ -7,17 +7,17 @@ use navarch_scheduler::{PoolWork, demands};
 
 use super::{drain_reasons::is_by_hand, schedulers::SchedulerView};
 
-/// Kinds of other reasons to wait that are named.
+/// Maximum number of other pending reasons that the demand summary lists.
 const NAMED: usize = 3;
 
-/// Where a pool names no labels.
+/// The node labels of a pool without a `workload` section.
 static NO_LABELS: BTreeMap<String, String> = BTreeMap::new();
 
-/// GPUs of a machine of a type that nobody knows, until the first one tells its own. Too few would rent machines that the
-/// work does not need.
+/// The GPU count assumed for an unknown instance type until its first machine reports one. Too low
+/// a value would launch unneeded machines.
 const USUAL_GPUS: u32 = 8;
 
-/// Which work is for a pool's machines.
+/// Returns the partition, labels and capacity that determine which work can run on a pool.
 pub(super) fn pool_work<'a>(fleet: &FleetState, spec: &'a PoolSpec) -> PoolWork<'a> {
     let workload = spec.workload.as_ref();
     let named = workload.map_or("", |workload| workload.partition.as_str());
@@ -41,7 +41,8 @@ pub(super) fn pool_work<'a>(fleet: &FleetState, spec: &'a PoolSpec) -> PoolWork<
     }
 }
 
-/// Nodes of a pool that are at work, and those without work that somebody holds.
+/// Counts a pool's busy nodes, and its idle nodes that are cordoned by an operator or broken with
+/// no repair planned.
 fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) {
     let (mut busy, mut held) = (0_u32, 0_u32);
     for node in fleet.nodes_in_pool(pool) {
@@ -49,7 +50,8 @@ fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) 
         if node.spare_since.is_some() {
             continue;
         }
-        // Nothing will mend it, so the waiting jobs need another machine.
+        // A broken node that will be neither repaired nor replaced counts as held, so that pending
+        // jobs get another machine.
         let stays_broken = node.health.latched
             && fleet.pool_spec(pool).is_some_and(|spec| !spec.auto_replace)
             && fleet.repair(node).is_none();
@@ -62,7 +64,8 @@ fn occupied(fleet: &FleetState, pool: &str, view: &SchedulerView) -> (u32, u32) 
     (busy, held)
 }
 
-/// What waits for machines of a pool, and for those of no other pool that follows the same scheduler.
+/// Returns the pending work assigned to this pool. Each job is assigned to only one of the pools
+/// that share a scheduler.
 fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch_scheduler::Demand {
     let notifier =
         |pool: &PoolSpec| fleet.notifier_of(fleet.pool(&pool.name).map(|pool| &pool.name));
@@ -78,21 +81,22 @@ fn waiting(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> navarch
         PoolWork { free_nodes: work.max_nodes.saturating_sub(busy + held), ..work }
     });
     let mut found = demands(&view.snapshot, &works.collect::<Vec<_>>());
-    let place = pools.iter().position(|pool| pool.name == spec.name);
-    place.map(|place| found.swap_remove(place)).unwrap_or_default()
+    let index = pools.iter().position(|pool| pool.name == spec.name);
+    index.map(|index| found.swap_remove(index)).unwrap_or_default()
 }
 
-/// How many machines a pool needs: those at work, those that somebody holds, and those that waiting work asks for.
+/// Returns how many machines a pool needs: its busy nodes, its held nodes and the nodes that
+/// pending work requests.
 pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerView) -> Demand {
     let waiting = waiting(fleet, spec, view);
     let (busy, held) = occupied(fleet, &spec.name, view);
     let nodes =
         |count: u32| if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
-    let mut figures = format!("{}: {} at work", view.name, nodes(busy));
+    let mut summary = format!("{}: {} at work", view.name, nodes(busy));
     if held > 0 {
-        figures += &format!(", {held} held by hand");
+        summary += &format!(", {held} held by hand");
     }
-    figures += &match waiting.jobs {
+    summary += &match waiting.jobs {
         0 => ", no job waits for machines".to_owned(),
         1 => format!(", 1 job waits for {}", nodes(waiting.nodes)),
         jobs => format!(", {jobs} jobs wait for {}", nodes(waiting.nodes)),
@@ -100,16 +104,17 @@ pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerVie
     let others = waiting.others.iter().take(NAMED);
     let others: Vec<String> = others.map(|(why, count)| format!("{count} for {why}")).collect();
     if !others.is_empty() {
-        figures += &format!(" (others wait: {})", others.join(", "));
+        summary += &format!(" (others wait: {})", others.join(", "));
     }
     if waiting.jobs == 0 {
-        figures.extend(unserved(fleet, view));
+        summary.extend(unserved(fleet, view));
     }
     let nodes = busy.saturating_add(held).saturating_add(waiting.nodes);
-    Demand { nodes: Some(nodes), figures }
+    Demand { nodes: Some(nodes), figures: summary }
 }
 
-/// Names a waiting job that fits no pool. A wrong partition or label would otherwise look like an empty queue.
+/// Describes a pending job that fits no pool. A wrong partition or label would otherwise look like
+/// an empty queue.
 fn unserved(fleet: &FleetState, view: &SchedulerView) -> Option<String> {
     let mut waiting =
         view.snapshot.waiting.iter().filter(|work| work.not_for_machines.is_none()).peekable();

@@ -1,4 +1,5 @@
-//! Who took a node out of service. The reason tells a scale-down from a person's drain, and a finished drain keeps its reason.
+//! The reason texts that distinguish a scale-down drain from an operator's drain. A finished drain
+//! keeps its reason as a prefix.
 
 use navarch_fleet::{Node, SchedulingState};
 
@@ -17,7 +18,7 @@ pub(crate) fn is_scale_down(node: &Node) -> bool {
         .any(|reason| node.administrative_reason.starts_with(&reason(pool)))
 }
 
-/// Whether a person cordoned or drained the node in Navarch.
+/// Returns whether an operator cordoned or drained the node in Navarch.
 pub(super) fn is_by_hand(node: &Node) -> bool {
     match node.administrative {
         SchedulingState::Cordoned => !node.awaits_preflight && node.spare_since.is_none(),

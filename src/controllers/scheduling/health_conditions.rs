@@ -7,24 +7,26 @@ use navarch_store::leader::Report;
 
 use super::schedulers::SchedulerView;
 
-/// Nodes that one pass writes to. A new leader goes through all nodes, and drains must not wait for that.
+/// Maximum number of health conditions written per pass. A new leader rewrites all of them, which
+/// must not delay drains.
 const NODES_PER_PASS: usize = 32;
 
-/// What this session wrote to a scheduler: why each node is unhealthy, by node id; empty: it is healthy.
+/// The health conditions that this session has written to a scheduler, by node ID. An empty reason
+/// means healthy.
 #[derive(Default)]
 pub(super) struct HealthConditions(BTreeMap<String, String>);
 
 impl HealthConditions {
-    /// Writes the conditions that changed, those of unhealthy nodes first.
+    /// Writes changed health conditions to the scheduler, unhealthy nodes first.
     pub(super) async fn update(
         &mut self,
         (fleet, view): (&FleetState, &SchedulerView),
         scheduler: &dyn Scheduler,
         report: &mut Report,
     ) {
-        self.0.retain(|id, _| view.places.contains_key(id));
+        self.0.retain(|id, _| view.indexes.contains_key(id));
         let mut changed = Vec::new();
-        for id in view.places.keys() {
+        for id in view.indexes.keys() {
             let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
             let why = match (node.health.latched, node.is_lost()) {
                 (true, _) if node.health.reason.is_empty() => "a health check failed",

@@ -1,4 +1,5 @@
-//! The scheduler as a second witness. A missing heartbeat shows that the agent is gone, and says nothing about the machine's jobs.
+//! Checks with the scheduler before acting on a lost node. Missing heartbeats show only that the
+//! agent is down; the machine's jobs may still be running.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -11,36 +12,39 @@ use super::{
 };
 use crate::notify::alert_rules::{AlertSource, Condition};
 
-/// How long work may stay on a node that does not respond to its scheduler. Slurm's `SlurmdTimeout` and Kubernetes' default toleration
-/// of an unreachable node are 5 minutes, and jobs end some time later.
+/// How long to wait for work to end on a node that does not respond to its scheduler. Slurm's
+/// `SlurmdTimeout` and Kubernetes' default toleration of an unreachable node are 5 minutes, and
+/// jobs end some time after that.
 const WORK_ENDS_WITHIN_MS: u64 = 900_000;
-/// A failed poll, or a cordon that is not set yet, raises an alert only after this time.
+/// How long a poll must fail, or a cordon stay unapplied, before an alert fires.
 const BRIEF: Duration = Duration::from_secs(60);
 
-/// Why the machine of a lost node is neither restarted nor replaced now.
+/// The reason a lost node's machine must not be restarted or replaced yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Protection {
-    /// The scheduler has not been polled since the loss.
+    /// The scheduler has not been polled since the node was lost.
     NotPolled,
-    /// The scheduler does not respond, with the error.
+    /// Polling the scheduler failed with this error.
     NoResponse(String),
     /// The node responds to the scheduler and runs this work.
     Busy { scheduler: &'static str, work: String },
     /// The node is alive and idle, but a job could start there at any moment.
     NotCordoned { scheduler: &'static str },
-    /// The node does not respond to the scheduler, which has not given up this work yet.
+    /// The node does not respond to the scheduler, which still lists this work on it.
     WorkEnding { scheduler: &'static str, work: String },
-    /// The scheduler does not know the node, but runs work on this unidentified one, which may be the same machine.
+    /// The scheduler has no matching node, but runs work on this unidentified node, which may be
+    /// the same machine.
     Unidentified { scheduler: &'static str, name: String },
 }
 
 impl Protection {
-    /// Whether it normally ends with the next poll.
+    /// Returns whether the protection normally ends with the next poll.
     pub(crate) fn is_brief(&self) -> bool {
         matches!(self, Self::NotPolled | Self::NotCordoned { .. })
     }
 
-    /// The last part of its alert's key, and how long it must last; none: it ends by itself and raises no alert.
+    /// Returns the suffix of the alert key and the delay before the alert fires, or `None` if this
+    /// protection clears by itself.
     fn alert(&self) -> Option<(&'static str, Duration)> {
         match self {
             Self::Busy { .. } => Some(("busy", Duration::ZERO)),
@@ -51,7 +55,7 @@ impl Protection {
         }
     }
 
-    /// A sentence for the operator.
+    /// Returns a sentence that explains the protection to an operator.
     pub(crate) fn describe(&self, node: &Node) -> String {
         format!(
             "node {} sends no heartbeats, and is neither restarted nor replaced: {self}",
@@ -86,7 +90,8 @@ impl fmt::Display for Protection {
     }
 }
 
-/// Whether Navarch would restart or replace a lost node's machine. Such a node gets no new jobs.
+/// Returns whether `node` is lost and Navarch would restart or replace its machine. Such a node
+/// must get no new jobs.
 pub(super) fn is_acted_on(fleet: &FleetState, node: &Node) -> bool {
     let Some(instance) = fleet.instance_of(node).filter(|_| node.is_lost()) else { return false };
     let pool = instance.pool.as_str();
@@ -95,9 +100,10 @@ pub(super) fn is_acted_on(fleet: &FleetState, node: &Node) -> bool {
 }
 
 impl SchedulerView {
-    /// Continues `before`, the times of the previous poll, with this poll's lost and unresponsive nodes.
+    /// Records since when each lost node has not responded to the scheduler, keeping the times in
+    /// `before` from the previous poll.
     pub(super) fn note_unresponsive(&mut self, fleet: &FleetState, before: &BTreeMap<String, u64>) {
-        let lost = fleet.nodes_wanting_attention().filter(|node| node.is_lost());
+        let lost = fleet.inactive_nodes().filter(|node| node.is_lost());
         let ids = lost.map(|node| node.id.as_str());
         let unresponsive = ids.filter(|id| self.node(id).is_some_and(|seen| !seen.is_responding));
         let since = |id: &str| (id.to_owned(), before.get(id).copied().unwrap_or(self.at_ms));
@@ -107,8 +113,8 @@ impl SchedulerView {
     fn protection(&self, fleet: &FleetState, node: &Node) -> Option<Protection> {
         let (scheduler, id) = (self.name, node.id.as_str());
         let Some(seen) = self.node(id) else {
-            let stranger = self.stranger_at_work(fleet, node.pool.as_ref()?.as_str())?;
-            return Some(Protection::Unidentified { scheduler, name: stranger.name.clone() });
+            let unmatched = self.unmatched_busy_node(fleet, node.pool.as_ref()?.as_str())?;
+            return Some(Protection::Unidentified { scheduler, name: unmatched.name.clone() });
         };
         let is_cordoned = seen.cordoned_by_us.is_some() || seen.cordoned_by_others.is_some();
         match (seen.is_responding, seen.work.is_empty()) {
@@ -126,7 +132,8 @@ impl SchedulerView {
 }
 
 impl Schedulers {
-    /// Why a lost node's machine must be left alone; none: it need not be, or the node is not lost.
+    /// Returns why a lost node's machine must not be disrupted, or `None` if it may be or the node
+    /// is not lost.
     pub(crate) fn protection(
         &self,
         fleet: &FleetState,
@@ -137,14 +144,15 @@ impl Schedulers {
         match self.of_any(fleet, node.pool.as_ref(), now_ms) {
             SchedulerAnswer::NoScheduler => None,
             SchedulerAnswer::Silent(error) => Some(Protection::NoResponse(error)),
-            SchedulerAnswer::Said(view) if view.at_ms >= loss.at.as_ms() => {
+            SchedulerAnswer::Fresh(view) if view.at_ms >= loss.at.as_ms() => {
                 view.protection(fleet, node)
             }
-            SchedulerAnswer::NotYet | SchedulerAnswer::Said(_) => Some(Protection::NotPolled),
+            SchedulerAnswer::NotYet | SchedulerAnswer::Fresh(_) => Some(Protection::NotPolled),
         }
     }
 
-    /// Why a machine without a node in the fleet may be running work. `names` are its ids and names.
+    /// Returns why a machine that has no fleet node may be running work, if it may. `names` are the
+    /// machine's IDs and names.
     pub(crate) fn work_without_node(
         &self,
         fleet: &FleetState,
@@ -158,13 +166,14 @@ impl Schedulers {
             SchedulerAnswer::Silent(error) => {
                 return Some(Protection::NoResponse(error).to_string());
             }
-            SchedulerAnswer::Said(view) => view,
+            SchedulerAnswer::Fresh(view) => view,
         };
         let is_it = |seen: &&SchedulerNode| {
             let mut known = seen.machine_ids.iter().chain(&seen.hosts).chain([&seen.name]);
             seen.is_responding && known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
         };
-        let mut busy = view.strangers.iter().filter_map(|place| view.snapshot.nodes.get(*place));
+        let mut busy =
+            view.unmatched_busy.iter().filter_map(|index| view.snapshot.nodes.get(*index));
         let work = describe_work(&busy.find(is_it)?.work);
         Some(Protection::Busy { scheduler: view.name, work }.to_string())
     }
@@ -173,7 +182,7 @@ impl Schedulers {
 impl AlertSource for Schedulers {
     fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition> {
         let mut conditions = Vec::new();
-        for node in fleet.nodes_wanting_attention().filter(|node| !node.is_gone()) {
+        for node in fleet.inactive_nodes().filter(|node| !node.is_gone()) {
             let Some(protection) = self.protection(fleet, node, now_ms) else { continue };
             let prefix = format!("agent-lost/{}/", node.number.0);
             if let Some((cause, lasting)) = protection.alert() {
@@ -185,7 +194,8 @@ impl AlertSource for Schedulers {
                     lasting,
                 });
             }
-            // While nothing newer is known, as after a change of leader, an alert is not resolved.
+            // An alert keeps firing while there is no fresh poll result, for example after a leader
+            // change.
             if matches!(protection, Protection::NotPolled | Protection::NoResponse(_)) {
                 conditions.extend(Condition::still_firing(fleet, &prefix));
             }

@@ -1,4 +1,4 @@
-//! A machine whose agent is gone keeps its jobs.
+//! Tests that a machine whose agent is down keeps its jobs.
 
 use std::sync::Arc;
 
@@ -22,15 +22,16 @@ use crate::{
     testing::{TestFleet, machine, pool, scheduler::ScriptedScheduler, spec},
 };
 
-struct World {
+struct Fixture {
     fleet: TestFleet,
     slurm: Arc<ScriptedScheduler>,
-    /// The poll comes last, so the others act first on what happened since the previous one.
+    /// The scheduler poll runs last, so that the other controllers act on the previous poll's stale
+    /// data first.
     controllers: Vec<Box<dyn Controller>>,
 }
 
-impl World {
-    /// Ten machines that have joined Slurm as `n1` to `n10`.
+impl Fixture {
+    /// Creates a fleet of ten machines that have joined Slurm as `n1` to `n10`.
     async fn new(pool: PoolSpec) -> Self {
         let slurm =
             Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
@@ -39,7 +40,7 @@ impl World {
         fleet.raise_level_to(2);
         let mut world = Self { fleet, slurm: Arc::default(), controllers: Vec::new() };
         for number in 1..=10 {
-            world.fleet.bought(&format!("i{number}"), "a");
+            world.fleet.launched(&format!("i{number}"), "a");
             let metadata = NodeMetadata { boot_id: "boot".to_owned(), ..NodeMetadata::default() };
             let (node_id, metadata) = (format!("m-i{number}"), Some(metadata));
             let request = Some(RegisterNodeRequest { node_id, metadata, ..Default::default() });
@@ -57,18 +58,20 @@ impl World {
         let (liveness, providers) = (|| Arc::clone(liveness), || Arc::clone(providers));
         let schedulers = Schedulers::default();
         self.controllers = vec![
-            Box::new(Replacer::new(providers(), liveness()).asking(schedulers.clone())),
-            Box::new(StaleInstances::new(liveness(), providers()).asking(schedulers.clone())),
-            Box::new(Orphans::new(liveness(), providers()).asking(schedulers.clone())),
+            Box::new(Replacer::new(providers(), liveness()).with_schedulers(schedulers.clone())),
+            Box::new(
+                StaleInstances::new(liveness(), providers()).with_schedulers(schedulers.clone()),
+            ),
+            Box::new(Orphans::new(liveness(), providers()).with_schedulers(schedulers.clone())),
             Box::new(Alerts::default().with_source(Box::new(schedulers.clone()))),
             Box::new(SchedulerNodes::new(Arc::new(self.slurm.notifiers()), schedulers)),
         ];
     }
 
-    /// Runs a pass of each controller every 5 s. All agents but that of `m-i1` send heartbeats.
+    /// Runs a pass of each controller every 5 s. All agents except that of `m-i1` send heartbeats.
     async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / 5 {
-            (2..=10).for_each(|number| self.fleet.beat(&format!("m-i{number}"), 50.0));
+            (2..=10).for_each(|number| self.fleet.heartbeat(&format!("m-i{number}"), 50.0));
             for controller in &mut self.controllers {
                 self.fleet.reconcile(&mut **controller);
             }
@@ -85,7 +88,7 @@ impl World {
         }));
     }
 
-    /// Whether a restart or a replacement of the machine has begun.
+    /// Returns whether a restart or replacement of instance `i1` has started.
     fn is_touched(&self) -> bool {
         let instance = self.fleet.instance("i1");
         !self.fleet.fleet().commands_of("m-i1").is_empty()
@@ -100,10 +103,10 @@ impl World {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_job_on_a_responding_node_runs_to_its_end() {
-    // With a restart first, and with a replacement at once.
+async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
+    // The first case tries a restart first, and the second replaces the machine immediately.
     for repair in [vec![], vec!["reset-gpu".to_owned()]] {
-        let mut world = World::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
+        let mut world = Fixture::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
         world.slurm.run("n1", &["job 17"]);
         world.lose_agent();
         world.run(3_600).await;
@@ -124,8 +127,8 @@ async fn a_job_on_a_responding_node_runs_to_its_end() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_job_that_starts_just_before_the_cordon_is_seen() {
-    let mut world = World::new(pool("a", 10, 10)).await;
+async fn job_started_just_before_cordon_protects_lost_node() {
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.lose_agent();
     world.run(5).await;
     world.slurm.run("n1", &["job 17"]);
@@ -134,8 +137,8 @@ async fn a_job_that_starts_just_before_the_cordon_is_seen() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn nothing_is_touched_while_the_scheduler_does_not_respond() {
-    let mut world = World::new(pool("a", 10, 10)).await;
+async fn lost_node_is_not_disrupted_while_scheduler_is_unreachable() {
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.silence(true);
     world.lose_agent();
     world.run(1_800).await;
@@ -147,8 +150,8 @@ async fn nothing_is_touched_while_the_scheduler_does_not_respond() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn work_on_a_dead_machine_is_waited_for_from_when_it_stopped_responding() {
-    let mut world = World::new(pool("a", 10, 10)).await;
+async fn wait_for_jobs_starts_when_lost_node_stops_responding_to_scheduler() {
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();
     world.run(1_800).await;
@@ -160,8 +163,8 @@ async fn work_on_a_dead_machine_is_waited_for_from_when_it_stopped_responding() 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_node_is_released_when_its_agent_returns() {
-    let mut world = World::new(pool("a", 10, 10)).await;
+async fn scheduler_cordon_is_released_when_agent_returns() {
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();
     world.run(30).await;
@@ -173,8 +176,8 @@ async fn a_node_is_released_when_its_agent_returns() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_pool_without_repairs_gets_the_alert_but_no_cordon() {
-    let mut world = World::new(PoolSpec { auto_replace: false, ..pool("a", 10, 10) }).await;
+async fn lost_node_without_auto_replace_raises_alert_but_is_not_cordoned() {
+    let mut world = Fixture::new(PoolSpec { auto_replace: false, ..pool("a", 10, 10) }).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();
     world.run(30).await;
@@ -182,9 +185,9 @@ async fn a_pool_without_repairs_gets_the_alert_but_no_cordon() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_machine_whose_agent_never_registered_keeps_its_job() {
-    let mut world = World::new(pool("a", 10, 11)).await;
-    world.fleet.bought("new", "a");
+async fn machine_without_registered_agent_is_kept_while_it_runs_a_job() {
+    let mut world = Fixture::new(pool("a", 10, 11)).await;
+    world.fleet.launched("new", "a");
     world.fleet.accept(Kind::RecordBoot(RecordBoot { instance_id: "new".to_owned() }));
     let labels = [(labels::CLUSTER, "cluster-1"), (labels::POOL, "a")];
     let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
@@ -195,7 +198,7 @@ async fn a_machine_whose_agent_never_registered_keeps_its_job() {
         world.slurm.run(machine, &["job 18"]);
     }
     let ended =
-        |world: &World| ["instance-failed", "orphan"].map(|kind| world.fleet.events(kind).len());
+        |world: &Fixture| ["instance-failed", "orphan"].map(|kind| world.fleet.events(kind).len());
     world.run(1_200).await;
     assert_eq!(ended(&world), [0, 0]);
     world.slurm.run("m-new", &[]);

@@ -6,16 +6,16 @@ use navarch_scheduler::{SchedulerNode, Snapshot};
 
 use super::schedulers::SchedulerView;
 
-/// What a node of a scheduler is to the fleet.
+/// The result of matching a scheduler node to the fleet.
 enum Match<'a> {
     Node(&'a Node),
-    /// Its machine was the fleet's.
+    /// The node's machine belonged to the fleet and has been terminated.
     Gone,
     Unknown,
 }
 
-/// Finds the fleet's machines in a snapshot: by the ids that a machine has, and else by its host's names, where no other
-/// machine has them.
+/// Matches the nodes in a scheduler snapshot to fleet nodes, first by machine ID and then by
+/// unambiguous host name or address.
 pub(super) fn view(
     fleet: &FleetState,
     (spec, name): (&NotifierSpec, &'static str),
@@ -23,31 +23,31 @@ pub(super) fn view(
 ) -> SchedulerView {
     let mut view = SchedulerView { name, ..SchedulerView::default() };
     let mut unknown = Vec::new();
-    for (place, seen) in snapshot.nodes.iter().enumerate().filter(|(_, seen)| seen.is_there) {
+    for (index, seen) in snapshot.nodes.iter().enumerate().filter(|(_, seen)| seen.is_there) {
         match by_id(fleet, spec, seen) {
             Match::Node(node) => {
-                view.places.insert(node.id.as_str().to_owned(), place);
+                view.indexes.insert(node.id.as_str().to_owned(), index);
             }
-            Match::Gone => view.gone.push(place),
-            Match::Unknown => unknown.push(place),
+            Match::Gone => view.gone.push(index),
+            Match::Unknown => unknown.push(index),
         }
     }
     if !unknown.is_empty() {
         let hosts = hosts(fleet, spec, &view);
-        for place in unknown {
-            let seen = &snapshot.nodes[place];
+        for index in unknown {
+            let seen = &snapshot.nodes[index];
             let names = seen.hosts.iter().chain([&seen.name]);
             let found = names.filter_map(|name| hosts.get(&host_name(name))?.as_deref()).next();
             if let Some(node_id) = found {
-                view.places.entry(node_id.to_owned()).or_insert(place);
+                view.indexes.entry(node_id.to_owned()).or_insert(index);
             }
         }
     }
-    let known: BTreeSet<usize> = view.places.values().copied().collect();
+    let known: BTreeSet<usize> = view.indexes.values().copied().collect();
     let at_work = |seen: &SchedulerNode| seen.is_there && !seen.work.is_empty();
     let nodes = snapshot.nodes.iter().enumerate();
-    let strangers = nodes.filter(|(place, seen)| at_work(seen) && !known.contains(place));
-    view.strangers = strangers.map(|(place, _)| place).collect();
+    let unmatched_busy = nodes.filter(|(index, seen)| at_work(seen) && !known.contains(index));
+    view.unmatched_busy = unmatched_busy.map(|(index, _)| index).collect();
     view.snapshot = snapshot;
     view
 }
@@ -72,7 +72,8 @@ fn is_live(node: &Node) -> bool {
     node.administrative != SchedulingState::Terminated
 }
 
-/// The nodes that the scheduler has not been found to know, by the names and addresses of their hosts; none: several have it.
+/// Maps the host names and addresses of unmatched fleet nodes to their node IDs. A name that
+/// several nodes share maps to `None`.
 fn hosts(
     fleet: &FleetState,
     spec: &NotifierSpec,
@@ -81,7 +82,7 @@ fn hosts(
     let mut hosts: BTreeMap<String, Option<String>> = BTreeMap::new();
     let open = fleet.nodes().filter(|node| {
         is_live(node)
-            && !view.places.contains_key(node.id.as_str())
+            && !view.indexes.contains_key(node.id.as_str())
             && fleet.notifier_of(node.pool.as_ref()) == Some(spec)
     });
     for node in open {
@@ -96,7 +97,8 @@ fn hosts(
     hosts
 }
 
-/// A host's name without its domain, which only some tell; an address whole.
+/// Normalizes a host name by removing its domain, which only some sources report. An IP address is
+/// kept whole.
 fn host_name(name: &str) -> String {
     let is_address = name.parse::<std::net::IpAddr>().is_ok();
     let short = if is_address { name } else { name.split('.').next().unwrap_or(name) };

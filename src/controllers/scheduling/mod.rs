@@ -1,18 +1,18 @@
-//! Schedulers that place work on the fleet's machines: Slurm, Kubernetes.
+//! Integration with the workload schedulers Slurm and Kubernetes.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `schedulers` | `Schedulers`: what each scheduler said last, for all controllers of a session |
-//! | `matching` | which machine of the fleet a node of a scheduler is |
-//! | `occupation` | what a scheduler says of one machine: idle, busy, held by somebody |
-//! | `lost_nodes` | `Protection`: why a machine without an agent is left alone |
-//! | `node_steps` | what follows for one node: hold it, release it, take its work off, end its drain |
-//! | `scheduler_nodes` | controller: cordons and drains go both ways, and what is gone leaves the scheduler |
-//! | `health_conditions` | the health of nodes, written to the scheduler |
-//! | `drain_reasons` | whether a person or a scale-down drained a node |
-//! | `demand` | how many machines the work of a pool needs |
+//! | `schedulers` | `Schedulers`: each scheduler's latest poll result, shared by all controllers |
+//! | `matching` | matches scheduler nodes to fleet nodes |
+//! | `occupation` | whether a machine is idle, busy or cordoned by an operator |
+//! | `lost_nodes` | `Protection`: why a machine without an agent must not be disrupted |
+//! | `node_steps` | plans one node's cordon, uncordon, eviction or drain completion |
+//! | `scheduler_nodes` | the controller that syncs cordons and drains, and removes terminated nodes |
+//! | `health_conditions` | publishes node health to the scheduler |
+//! | `drain_reasons` | whether an operator or a scale-down drained a node |
+//! | `demand` | the number of machines that a pool's work needs |
 //!
-//! A scheduler that does not answer is no idle one: whoever asks here learns why nothing is known, and gives nothing back.
+//! An unreachable scheduler is never treated as idle. Callers get the error and terminate nothing.
 
 pub(super) mod demand;
 pub(super) mod drain_reasons;

@@ -5,30 +5,31 @@ use navarch_scheduler::{Eviction, SchedulerNode};
 use super::{lost_nodes::is_acted_on, occupation::describe_work};
 use crate::notify::drainer::{accept, finish};
 
-/// So long after its deadline a drain waits for work that was told to end, in milliseconds.
+/// How long after its deadline a drain waits for evicted work to exit, in milliseconds.
 const ENDING_MS: u64 = 60_000;
 
-/// What the scheduler is asked to do with a node.
+/// A request to the scheduler about one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Hold(String),
-    /// The same for a node that we hold already.
+    /// Updates the reason of a cordon that Navarch has already set.
     UpdateReason(String),
     Release,
     Evict(Eviction),
 }
 
-/// What follows from what a scheduler says of a node.
+/// The actions that bring one fleet node and its scheduler node in sync.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct NodePlan {
     pub(super) call: Option<Call>,
-    /// Proposed if the call succeeds, or there is none.
+    /// The proposal to submit if the scheduler call succeeds or none is needed.
     pub(super) step: Option<Kind>,
-    /// What is to be on record.
-    pub(super) word: SchedulerNodeRecord,
+    /// The scheduler status to record for the node.
+    pub(super) record: SchedulerNodeRecord,
 }
 
-/// Compares a node with what its scheduler says. What somebody else holds there is told, and never changed.
+/// Compares a fleet node with its scheduler node. A cordon that was set outside Navarch is recorded
+/// but never changed.
 pub(super) fn plan(
     fleet: &FleetState,
     node: &Node,
@@ -39,7 +40,8 @@ pub(super) fn plan(
     let is_held = ours || others.is_some();
     let is_out = match node.administrative {
         SchedulingState::Cordoned | SchedulingState::Draining(_) => true,
-        // Its drain may wait for a replacement or a budget. Meanwhile every new job would fail there.
+        // An unhealthy node is cordoned immediately, because its drain may wait for a replacement
+        // or the disruption budget and new jobs would fail meanwhile.
         SchedulingState::Active => node.health.latched,
         SchedulingState::Terminated => false,
     };
@@ -48,13 +50,13 @@ pub(super) fn plan(
         true => describe_work(&seen.work),
         false => String::new(),
     };
-    let word = SchedulerNodeRecord {
+    let record = SchedulerNodeRecord {
         node_id: node.id.as_str().to_owned(),
         cordoned_by_us: ours && is_out,
         cordoned_by_others: others.unwrap_or_default().to_owned(),
         waits_for,
     };
-    let was_cordoned = node.scheduler.as_ref().is_some_and(|word| word.cordoned_by_us);
+    let was_cordoned = node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
     let has_old_reason =
         seen.cordoned_by_us.as_deref().is_some_and(|reason| reason != node.reason());
     let (call, step) = match (is_out, is_held) {
@@ -62,8 +64,8 @@ pub(super) fn plan(
             (None, Some(resumed(node, scheduler)))
         }
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
-        // A lost node is restarted or replaced once it is idle, so no job may start there. There is no cordon in the fleet that a
-        // resume in the scheduler could lift.
+        // A lost node is restarted or replaced once idle, so no job may start on it. Resuming it in
+        // the scheduler has no effect, because it has no fleet cordon to lift.
         (false, _) if is_acted_on(fleet, node) => {
             ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
         }
@@ -74,7 +76,7 @@ pub(super) fn plan(
         }
         (true, true) => drain.map_or((None, None), |drain| drained(node, seen, (drain, now_ms))),
     };
-    NodePlan { call, step, word }
+    NodePlan { call, step, record }
 }
 
 fn under_way(node: &Node) -> Option<Drain> {
@@ -84,7 +86,8 @@ fn under_way(node: &Node) -> Option<Drain> {
     }
 }
 
-/// How the drain of a node goes on that takes no new work: what began there earlier is in the same snapshot.
+/// Plans the next drain step for a node that is already cordoned in the scheduler, so the snapshot
+/// includes all of its work.
 fn drained(
     node: &Node,
     seen: &SchedulerNode,
@@ -106,7 +109,8 @@ fn drained(
     (Some(Call::Evict(eviction)), step)
 }
 
-/// A person resumed a node that we cordoned. That counts as `navarch uncordon`: it ends the drain and the verdict.
+/// Builds the proposal for a node that an operator resumed in the scheduler. Like
+/// `navarch uncordon`, it ends the drain and clears the verdict.
 fn resumed(node: &Node, scheduler: &str) -> Kind {
     Kind::UncordonNode(UncordonNode {
         node_id: node.id.as_str().to_owned(),

@@ -32,17 +32,20 @@ use crate::{
 };
 
 pub(crate) const NAME: &str = "scheduler-nodes";
-/// Between two looks at a scheduler. What somebody does on either side is seen on the other within two of them.
-const LOOK_EVERY: Duration = Duration::from_secs(4);
-/// How long one pass waits for schedulers; a later answer is taken up by the next pass.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Calls to one scheduler at once.
+/// Interval between polls of a scheduler. A change on either side reaches the other within two
+/// polls.
+const POLL_INTERVAL: Duration = Duration::from_secs(4);
+/// How long one pass waits for schedulers. The next pass handles later responses.
+const PASS_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum number of concurrent calls to one scheduler.
 const CALLS: usize = 16;
-/// A node that its scheduler does not know is empty after this long: it may be about to join, or the list was not whole.
+/// How long a draining node must be unknown to its scheduler to count as drained. The node may be
+/// about to join, or a listing may be incomplete.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
-/// Records of nodes in one proposal.
+/// Maximum number of node records per proposal.
 const RECORDS: usize = 1_000;
-/// Events that reach the scheduler at once, because jobs start or wait by them.
+/// Event kinds that trigger an immediate sync, because they determine whether jobs may start on a
+/// node.
 const CHANGES: &[&str] = &[
     "node-cordoned",
     "node-uncordoned",
@@ -52,26 +55,28 @@ const CHANGES: &[&str] = &[
     "node-found",
 ];
 
-/// Looks at every scheduler again and again, has its nodes follow the fleet's, and tells the fleet what people do there.
+/// The controller that polls each scheduler, applies the fleet's cordons and drains to it, and
+/// records changes that operators make in the scheduler.
 pub(crate) struct SchedulerNodes {
     notifiers: Arc<Notifiers>,
     schedulers: Schedulers,
     calls: KeyedCalls<String, (Report, Memory)>,
-    looks: Retries<String>,
+    polls: Retries<String>,
     memories: BTreeMap<String, Memory>,
-    /// The error of each scheduler's last look. Every pass reports it, so that `navarch status` shows it between two looks.
+    /// The error from each scheduler's last poll. Every pass reports it, so that `navarch status`
+    /// also shows it between polls.
     errors: BTreeMap<String, String>,
 }
 
-/// What one look at a scheduler leaves for the next.
+/// The state that is carried from one poll of a scheduler to the next.
 #[derive(Default)]
 struct Memory {
-    /// Since when the scheduler does not know a node that is to be drained.
+    /// Since when each draining node has been unknown to the scheduler.
     unknown: BTreeMap<String, Instant>,
     /// See [`SchedulerView::note_unresponsive`].
     unresponsive_since_ms: BTreeMap<String, u64>,
     health: HealthConditions,
-    /// The newest event that the last look knew of.
+    /// The index of the latest fleet event at the time of the last poll.
     event_index: u64,
 }
 
@@ -81,7 +86,7 @@ impl SchedulerNodes {
             notifiers,
             schedulers,
             calls: KeyedCalls::new(BusyKeys::default()),
-            looks: Retries::new(),
+            polls: Retries::new(),
             memories: BTreeMap::new(),
             errors: BTreeMap::new(),
         }
@@ -94,11 +99,12 @@ impl SchedulerNodes {
                 let mut events = fleet.events_since(memory.event_index, usize::MAX);
                 events.any(|event| CHANGES.contains(&event.kind.as_str()))
             });
-            if self.calls.is_busy(&lane) || !(has_changes || self.looks.is_due(&lane, now)) {
+            if self.calls.is_busy(&lane) || !(has_changes || self.polls.is_due(&lane, now)) {
                 continue;
             }
             if spec.kubernetes.is_some() && self.errors.contains_key(&lane) {
-                // Somebody may have renewed the kubeconfig.
+                // The client is rebuilt after an error, because the kubeconfig may have been
+                // renewed.
                 self.notifiers.forget_scheduler(spec);
             }
             let pass = Pass {
@@ -113,12 +119,12 @@ impl SchedulerNodes {
     }
 }
 
-/// Tells schedulers apart, in this process.
+/// Returns a key that identifies a scheduler within this process.
 fn lane(spec: &NotifierSpec) -> String {
     format!("{:?} {:?}", spec.slurm, spec.kubernetes)
 }
 
-/// One look at one scheduler, and what follows.
+/// One poll of one scheduler and the sync that follows it.
 struct Pass {
     leader: LeaderSession,
     spec: NotifierSpec,
@@ -131,11 +137,11 @@ impl Pass {
     async fn run(mut self) -> (Report, Memory) {
         let mut report = Report::default();
         let at_ms = self.leader.now_ms();
-        let looked = self.look().await;
+        let polled = self.look().await;
         let fleet = self.leader.view().fleet;
         self.memory.event_index = fleet.last_event_index();
         let named = schedulers(&fleet);
-        let view = match looked {
+        let view = match polled {
             Ok((name, snapshot)) => {
                 let view = matching::view(&fleet, (&self.spec, name), snapshot);
                 let mut view = SchedulerView { at_ms, ..view };
@@ -148,7 +154,7 @@ impl Pass {
                 Err(why)
             }
         };
-        self.schedulers.hear((&self.spec, &named), at_ms, view.clone());
+        self.schedulers.record_poll((&self.spec, &named), at_ms, view.clone());
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
             self.follow(&fleet, &view, &*scheduler, &mut report).await;
         }
@@ -159,8 +165,8 @@ impl Pass {
         let scheduler = self.scheduler.as_ref();
         let scheduler = scheduler.map_err(|error| format!("{}: {error}", self.spec.r#type))?;
         let name = scheduler.name();
-        let looked = scheduler.look().await.map(|snapshot| (name, snapshot));
-        looked.map_err(|error| format!("{name}: {error}"))
+        let polled = scheduler.look().await.map(|snapshot| (name, snapshot));
+        polled.map_err(|error| format!("{name}: {error}"))
     }
 
     async fn follow(
@@ -172,16 +178,16 @@ impl Pass {
     ) {
         let now_ms = self.leader.now_ms();
         let mut calls = Vec::new();
-        for id in view.places.keys() {
+        for id in view.indexes.keys() {
             if let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) {
                 let plan = plan(fleet, node, seen, (view.name, now_ms));
-                calls.push(carry_out(&self.leader, scheduler, &seen.name, plan));
+                calls.push(apply_plan(&self.leader, scheduler, &seen.name, plan));
             }
         }
         let carried: Vec<_> = stream::iter(calls).buffer_unordered(CALLS).collect().await;
-        let (mut steps, mut words) = (Vec::new(), Vec::new());
+        let (mut steps, mut node_records) = (Vec::new(), Vec::new());
         for (name, plan, refused) in carried {
-            let NodePlan { call, step, mut word } = plan;
+            let NodePlan { call, step, mut record } = plan;
             match refused {
                 None => {
                     report.steps += u32::from(matches!(call, Some(Call::Hold(_) | Call::Release)));
@@ -189,44 +195,46 @@ impl Pass {
                 }
                 Some(why) => {
                     report.fail(format!("{} node {name}: {why}", view.name));
-                    // The drain has begun although an eviction has to wait; only its end needs success.
-                    let begun = fleet.node(&word.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
+                    // The drain counts as accepted even if an eviction must wait. Only finishing
+                    // the drain requires success.
+                    let begun = fleet.node(&record.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
                     steps.extend(
                         begun
                             .filter(|_| matches!(call, Some(Call::Evict(_))))
                             .map(|node| accept(node)),
                     );
-                    if word.waits_for.is_empty() {
-                        word.waits_for = why.to_string();
+                    if record.waits_for.is_empty() {
+                        record.waits_for = why.to_string();
                     }
                 }
             }
-            words.push(word);
+            node_records.push(record);
         }
-        steps.extend(self.unknown_to(fleet, view, &mut words));
-        steps.extend(records(fleet, words));
-        let _ = self.leader.carry_out(steps, report).await;
+        steps.extend(self.unknown_to(fleet, view, &mut node_records));
+        steps.extend(records(fleet, node_records));
+        let _ = self.leader.apply_steps(steps, report).await;
         self.forget(view, scheduler, report).await;
         if self.leader.check_lease().is_ok() {
             self.memory.health.update((fleet, view), scheduler, report).await;
         }
     }
 
-    /// Ends the drains of machines that the scheduler does not know, and forgets what was said of others.
+    /// Finishes the drains of nodes that the scheduler does not know, and clears the recorded
+    /// scheduler status of unknown nodes.
     fn unknown_to(
         &mut self,
         fleet: &FleetState,
         view: &SchedulerView,
-        words: &mut Vec<SchedulerNodeRecord>,
+        node_records: &mut Vec<SchedulerNodeRecord>,
     ) -> Vec<Kind> {
         let now = self.leader.store().clock().now();
         let is_unknown = |node: &&Arc<Node>| {
-            !view.places.contains_key(node.id.as_str())
+            !view.indexes.contains_key(node.id.as_str())
                 && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
         };
         let mut before = std::mem::take(&mut self.memory.unknown);
         let mut steps = Vec::new();
-        for node in fleet.nodes_wanting_attention().filter(is_unknown) {
+        for node in fleet.inactive_nodes().filter(is_unknown) {
             if !matches!(node.administrative, SchedulingState::Draining(drain) if !drain.drained) {
                 continue;
             }
@@ -234,12 +242,12 @@ impl Pass {
             let since = before.remove(id).unwrap_or(now);
             self.memory.unknown.insert(id.to_owned(), since);
             let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
-            if let Some(stranger) = view.stranger_at_work(fleet, pool) {
+            if let Some(unmatched) = view.unmatched_busy_node(fleet, pool) {
                 let waits_for = format!(
                     "{} runs work on its node {}, which is none of the fleet's machines as far as their ids and names tell",
-                    view.name, stranger.name
+                    view.name, unmatched.name
                 );
-                words.push(SchedulerNodeRecord {
+                node_records.push(SchedulerNodeRecord {
                     node_id: id.to_owned(),
                     waits_for,
                     ..SchedulerNodeRecord::default()
@@ -248,19 +256,21 @@ impl Pass {
                 steps.push(finish(node, &format!("{} has no such node", view.name)));
             }
         }
-        let told: BTreeSet<String> = words.iter().map(|word| word.node_id.clone()).collect();
+        let recorded: BTreeSet<String> =
+            node_records.iter().map(|record| record.node_id.clone()).collect();
         let stale = fleet.nodes().filter(|node| node.scheduler.is_some()).filter(is_unknown);
-        let stale = stale.filter(|node| !told.contains(node.id.as_str()));
-        words.extend(stale.map(|node| SchedulerNodeRecord {
+        let stale = stale.filter(|node| !recorded.contains(node.id.as_str()));
+        node_records.extend(stale.map(|node| SchedulerNodeRecord {
             node_id: node.id.as_str().to_owned(),
             ..SchedulerNodeRecord::default()
         }));
         steps
     }
 
-    /// Removes nodes whose machine is gone, which the scheduler would go on waiting for.
+    /// Removes dynamic nodes whose machine is gone from the scheduler, which would otherwise keep
+    /// waiting for them.
     async fn forget(&self, view: &SchedulerView, scheduler: &dyn Scheduler, report: &mut Report) {
-        let gone = view.gone.iter().filter_map(|place| view.snapshot.nodes.get(*place));
+        let gone = view.gone.iter().filter_map(|index| view.snapshot.nodes.get(*index));
         for seen in gone.filter(|seen| seen.is_dynamic) {
             let removed = match self.leader.check_lease() {
                 Ok(()) => scheduler.remove(&seen.name).await,
@@ -277,18 +287,18 @@ impl Pass {
     }
 }
 
-/// What a scheduler is asked by a plan; and why it did not do it, if it did not.
-async fn carry_out<'a>(
+/// Makes the plan's scheduler call, if any, and returns the plan together with the call's error.
+async fn apply_plan<'a>(
     leader: &LeaderSession,
     scheduler: &dyn Scheduler,
     name: &'a str,
     plan: NodePlan,
 ) -> (&'a str, NodePlan, Option<SchedulerError>) {
-    let refused = ask(leader, scheduler, name, plan.call.as_ref()).await.err();
+    let refused = call_scheduler(leader, scheduler, name, plan.call.as_ref()).await.err();
     (name, plan, refused)
 }
 
-async fn ask(
+async fn call_scheduler(
     leader: &LeaderSession,
     scheduler: &dyn Scheduler,
     node: &str,
@@ -303,14 +313,14 @@ async fn ask(
     }
 }
 
-/// What is news of nodes, some hundreds in one entry of the log.
-fn records(fleet: &FleetState, words: Vec<SchedulerNodeRecord>) -> Vec<Kind> {
-    let is_news = |word: &SchedulerNodeRecord| {
+/// Returns proposals for the node records that have changed, in batches of up to `RECORDS`.
+fn records(fleet: &FleetState, node_records: Vec<SchedulerNodeRecord>) -> Vec<Kind> {
+    let is_news = |record: &SchedulerNodeRecord| {
         fleet
-            .node(&word.node_id)
-            .is_some_and(|node| node.scheduler != SchedulerStatus::of_record(word))
+            .node(&record.node_id)
+            .is_some_and(|node| node.scheduler != SchedulerStatus::of_record(record))
     };
-    let news: Vec<SchedulerNodeRecord> = words.into_iter().filter(is_news).collect();
+    let news: Vec<SchedulerNodeRecord> = node_records.into_iter().filter(is_news).collect();
     let entries = news.chunks(RECORDS);
     entries
         .map(|nodes| Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: nodes.to_vec() }))
@@ -335,7 +345,7 @@ impl Controller for SchedulerNodes {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
-        let until = clock.now() + PATIENCE;
+        let until = clock.now() + PASS_TIMEOUT;
         self.begin(leader, &fleet, clock.now());
         while let Some((lane, (passed, memory))) = self.calls.next(&clock, until).await {
             report.steps += passed.steps;
@@ -344,15 +354,15 @@ impl Controller for SchedulerNodes {
                 self.errors.insert(lane.clone(), passed.last_error);
             }
             self.memories.insert(lane.clone(), memory);
-            // What was changed there is looked at soon.
-            let pause = if passed.steps > 0 { BUSY_PERIOD } else { LOOK_EVERY };
-            self.looks.rest(lane, clock.now() + pause);
+            // After a change, the scheduler is polled again sooner to confirm it.
+            let pause = if passed.steps > 0 { BUSY_PERIOD } else { POLL_INTERVAL };
+            self.polls.rest(lane, clock.now() + pause);
         }
         let lanes: Vec<String> = schedulers(&fleet).into_iter().map(lane).collect();
         self.memories.retain(|known, _| lanes.contains(known));
         self.errors.retain(|known, _| lanes.contains(known));
         self.errors.values().for_each(|error| report.fail(error.clone()));
-        self.looks.retain(|known| lanes.contains(known));
+        self.polls.retain(|known| lanes.contains(known));
         report
     }
 }

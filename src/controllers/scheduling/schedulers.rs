@@ -8,59 +8,63 @@ use navarch_notify::is_scheduler;
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerNode, Snapshot};
 
-/// What was said longer ago, in milliseconds, is no longer taken for what is. Several looks have failed or hang by then.
+/// Age in milliseconds after which a poll result is stale. By then several polls have failed or
+/// hung.
 const HOLDS_FOR_MS: u64 = 30_000;
 
-/// What each scheduler said last. Dies with the session: a new leader looks first.
+/// Each scheduler's latest poll result. Not kept across leader sessions, so a new leader polls
+/// before it acts.
 #[derive(Clone, Default)]
-pub(crate) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, Said)>>>);
+pub(crate) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>);
 
-struct Said {
+struct PollResult {
     at_ms: u64,
     what: Result<Arc<SchedulerView>, String>,
 }
 
-/// What is known of a pool's work.
+/// The latest information from a pool's scheduler.
 #[derive(Clone, Debug)]
 pub(crate) enum SchedulerAnswer {
-    /// Nobody can be asked.
+    /// The pool has no scheduler integration.
     NoScheduler,
-    /// This session has not asked yet, or waits for the first answer.
+    /// No poll has finished in this leader session.
     NotYet,
-    /// The scheduler does not answer, and why.
+    /// The last poll failed or is stale, for the given reason.
     Silent(String),
-    /// What it says.
-    Said(Arc<SchedulerView>),
+    /// The result of a recent successful poll.
+    Fresh(Arc<SchedulerView>),
 }
 
-/// A snapshot, and which of its nodes are the fleet's.
+/// A scheduler snapshot with its nodes matched to fleet nodes.
 #[derive(Debug, Default)]
 pub(crate) struct SchedulerView {
-    /// What people call the scheduler.
+    /// The scheduler's display name.
     pub(super) name: &'static str,
     pub(super) snapshot: Snapshot,
-    /// When the poll began, in milliseconds of `LogTime`.
+    /// The log time at which the poll started, in milliseconds.
     pub(super) at_ms: u64,
-    /// The lost nodes that do not respond to the scheduler either, and when this leader first saw that.
+    /// The lost nodes that also do not respond to the scheduler, with the time this leader first
+    /// observed that.
     pub(super) unresponsive_since_ms: BTreeMap<String, u64>,
-    /// Where in the snapshot a node of the fleet is, by its id.
-    pub(super) places: BTreeMap<String, usize>,
-    /// Where those are whose machine is gone.
+    /// The snapshot index of each matched fleet node, by node ID.
+    pub(super) indexes: BTreeMap<String, usize>,
+    /// Snapshot indexes of nodes whose machine has been terminated.
     pub(super) gone: Vec<usize>,
-    /// Where those are that run work on a machine which the fleet does not know.
-    pub(super) strangers: Vec<usize>,
+    /// Snapshot indexes of busy nodes that match no fleet node.
+    pub(super) unmatched_busy: Vec<usize>,
 }
 
 impl SchedulerView {
-    /// What the scheduler says of a node of the fleet; none: it does not know the machine.
+    /// Returns the scheduler node that matches a fleet node, if there is one.
     pub(super) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
-        self.snapshot.nodes.get(*self.places.get(node_id)?)
+        self.snapshot.nodes.get(*self.indexes.get(node_id)?)
     }
 }
 
 impl Schedulers {
-    /// Takes up what a scheduler said, or why it did not. What the configuration no longer names is forgotten.
-    pub(super) fn hear(
+    /// Stores a scheduler's poll result, and drops the results of schedulers that are no longer
+    /// configured.
+    pub(super) fn record_poll(
         &self,
         (spec, named): (&NotifierSpec, &[&NotifierSpec]),
         at_ms: u64,
@@ -68,15 +72,15 @@ impl Schedulers {
     ) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|(known, _)| known != spec && named.contains(&known));
-        all.push((spec.clone(), Said { at_ms, what }));
+        all.push((spec.clone(), PollResult { at_ms, what }));
     }
 
-    /// What the scheduler of a pool's machines says now.
+    /// Returns the latest information from the pool's scheduler.
     pub(crate) fn of(&self, fleet: &FleetState, pool: &PoolName, now_ms: u64) -> SchedulerAnswer {
         self.of_any(fleet, Some(pool), now_ms)
     }
 
-    /// The same for a node or machine that may have no pool, and then has the fleet's scheduler.
+    /// Like `of`, but a missing pool selects the fleet-wide scheduler.
     pub(super) fn of_any(
         &self,
         fleet: &FleetState,
@@ -87,15 +91,15 @@ impl Schedulers {
             return SchedulerAnswer::NoScheduler;
         };
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some((_, said)) = all.iter().find(|(known, _)| known == spec) else {
+        let Some((_, poll)) = all.iter().find(|(known, _)| known == spec) else {
             return SchedulerAnswer::NotYet;
         };
-        match &said.what {
+        match &poll.what {
             Err(why) => SchedulerAnswer::Silent(why.clone()),
-            Ok(_) if said.at_ms.saturating_add(HOLDS_FOR_MS) < now_ms => {
+            Ok(_) if poll.at_ms.saturating_add(HOLDS_FOR_MS) < now_ms => {
                 SchedulerAnswer::Silent(format!("{} has not answered lately", spec.r#type))
             }
-            Ok(view) => SchedulerAnswer::Said(Arc::clone(view)),
+            Ok(view) => SchedulerAnswer::Fresh(Arc::clone(view)),
         }
     }
 }

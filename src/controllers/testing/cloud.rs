@@ -1,4 +1,4 @@
-//! A cloud that answers as it is told.
+//! A cloud provider with scripted responses.
 
 use std::{collections::VecDeque, sync::Mutex, time::Duration};
 
@@ -9,8 +9,8 @@ use navarch_provider::{
     Termination,
 };
 
-/// A cloud that keeps a list of calls and answers them as it is told; else as a cloud would that boots and
-/// ends machines at once.
+/// A provider that records calls and returns scripted responses. By default, launches succeed and
+/// terminations complete immediately.
 pub(crate) struct ScriptedCloud {
     clock: Clock,
     script: Mutex<Script>,
@@ -19,9 +19,9 @@ pub(crate) struct ScriptedCloud {
 #[derive(Default)]
 struct Script {
     calls: Vec<Call>,
-    orders: VecDeque<OrderAnswer>,
+    orders: VecDeque<LaunchResponse>,
     ends: VecDeque<Result<Termination, ProviderError>>,
-    sights: VecDeque<Option<MachineState>>,
+    lookups: VecDeque<Option<MachineState>>,
     listing: Option<Vec<Machine>>,
     offerings: Vec<InstanceType>,
     forgets_orders: bool,
@@ -31,7 +31,7 @@ struct Script {
     address: Option<String>,
 }
 
-/// A call that came.
+/// A recorded provider call.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Call {
     Order(Order),
@@ -41,11 +41,11 @@ pub(crate) enum Call {
     RepairHost(HostFault),
 }
 
-/// How an order is answered.
-pub(crate) enum OrderAnswer {
-    Sold(MachineState),
+/// A scripted response to a launch request.
+pub(crate) enum LaunchResponse {
+    Launched(MachineState),
     Refused(ProviderError),
-    /// After this long.
+    /// The launch succeeds after this delay.
     Late(Duration),
 }
 
@@ -58,35 +58,35 @@ impl ScriptedCloud {
         self.script.lock().unwrap().host_repairs.push_back(answer);
     }
 
-    pub(crate) fn answer_orders(&self, answers: impl IntoIterator<Item = OrderAnswer>) {
+    pub(crate) fn script_launches(&self, answers: impl IntoIterator<Item = LaunchResponse>) {
         self.script.lock().unwrap().orders.extend(answers);
     }
 
-    pub(crate) fn answer_ends(
+    pub(crate) fn script_terminations(
         &self,
         answers: impl IntoIterator<Item = Result<Termination, ProviderError>>,
     ) {
         self.script.lock().unwrap().ends.extend(answers);
     }
 
-    pub(crate) fn answer_sights(&self, answers: impl IntoIterator<Item = Option<MachineState>>) {
-        self.script.lock().unwrap().sights.extend(answers);
+    pub(crate) fn script_lookups(&self, answers: impl IntoIterator<Item = Option<MachineState>>) {
+        self.script.lock().unwrap().lookups.extend(answers);
     }
 
-    /// What is offered from now on: the type that tests order.
+    /// Sets the price and availability of the instance type that tests launch.
     pub(crate) fn offering(&self, price_per_hour: f64, available: bool) {
         let name = "h100-8x";
         let json = serde_json::json!({ "name": name, "price_per_hour": price_per_hour, "available": available });
         self.script.lock().unwrap().offerings = vec![serde_json::from_value(json).unwrap()];
     }
 
-    /// What is listed from now on.
+    /// Sets the machines that all later listings return.
     pub(crate) fn list_from_now(&self, machines: Vec<Machine>) {
         self.script.lock().unwrap().listing = Some(machines);
     }
 
-    /// From now on it is a cloud that knows no idempotency keys.
-    pub(crate) fn forget_orders(&self) {
+    /// Disables support for idempotency keys.
+    pub(crate) fn disable_idempotency(&self) {
         self.script.lock().unwrap().forgets_orders = true;
     }
 
@@ -94,17 +94,17 @@ impl ScriptedCloud {
         self.script.lock().unwrap().listing_lag = lag;
     }
 
-    /// From now on it restarts machines.
+    /// Enables support for restarting machines.
     pub(crate) fn offer_restarts(&self) {
         self.script.lock().unwrap().restarts = true;
     }
 
-    /// From now on each machine runs and is at that address.
-    pub(crate) fn tell_address(&self, ip: &str) {
+    /// Makes every machine appear as running at the address `ip`.
+    pub(crate) fn set_address(&self, ip: &str) {
         self.script.lock().unwrap().address = Some(ip.to_owned());
     }
 
-    /// The calls since the last time.
+    /// Returns and clears the recorded calls.
     pub(crate) fn take_calls(&self) -> Vec<Call> {
         std::mem::take(&mut self.script.lock().unwrap().calls)
     }
@@ -132,9 +132,9 @@ impl Provider for ScriptedCloud {
         };
         let state = match answer {
             None => MachineState::Provisioning,
-            Some(OrderAnswer::Sold(state)) => state,
-            Some(OrderAnswer::Refused(error)) => return Err(error),
-            Some(OrderAnswer::Late(delay)) => {
+            Some(LaunchResponse::Launched(state)) => state,
+            Some(LaunchResponse::Refused(error)) => return Err(error),
+            Some(LaunchResponse::Late(delay)) => {
                 self.clock.sleep(delay).await;
                 MachineState::Provisioning
             }
@@ -147,8 +147,8 @@ impl Provider for ScriptedCloud {
         script.calls.push(Call::Get(provider_ref.to_owned()));
         let ip = script.address.clone();
         let usual = if ip.is_some() { MachineState::Running } else { MachineState::Terminated };
-        let sight = script.sights.pop_front().unwrap_or(Some(usual));
-        Ok(sight.map(|state| Machine { ip, ..machine(provider_ref, state) }))
+        let lookup = script.lookups.pop_front().unwrap_or(Some(usual));
+        Ok(lookup.map(|state| Machine { ip, ..machine(provider_ref, state) }))
     }
 
     async fn list(&self, _: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {

@@ -1,4 +1,4 @@
-//! A fleet on a fake clock that tests drive by proposals.
+//! A test fleet on a fake clock, which tests drive with proposals.
 
 pub(crate) mod cloud;
 mod day_test;
@@ -26,18 +26,19 @@ use navarch_store::{
     testing::{TestGroup, propose},
 };
 
-pub(crate) use crate::testing::cloud::{Call, OrderAnswer, ScriptedCloud, machine};
+pub(crate) use crate::testing::cloud::{Call, LaunchResponse, ScriptedCloud, machine};
 use crate::{
     Notifiers, Providers,
     notify::{drainer::Drainer, keyed_calls::BusyKeys},
     testing::workloads::ScriptedWorkloads,
 };
 
-/// A leader's world: one pool or more, a cloud, and whatever a test proposes.
+/// A leader's store, liveness, scripted providers and scripted workload system, for testing one
+/// controller at a time.
 pub(crate) struct TestFleet {
     pub(crate) group: TestGroup,
     pub(crate) liveness: Arc<Liveness>,
-    /// What is pushed, and the heartbeats.
+    /// The metrics sources: pushed metrics and heartbeats.
     pub(crate) metrics: Arc<Sources>,
     pub(crate) clouds: BTreeMap<String, Arc<ScriptedCloud>>,
     pub(crate) providers: Arc<Providers>,
@@ -47,7 +48,7 @@ pub(crate) struct TestFleet {
     pub(crate) session: u64,
 }
 
-/// A pool of `cloud`, with replacement.
+/// Returns a pool at the provider `cloud`, with `auto_replace` enabled.
 pub(crate) fn pool(name: &str, min_nodes: u32, max_nodes: u32) -> PoolSpec {
     PoolSpec {
         name: name.to_owned(),
@@ -67,12 +68,12 @@ pub(crate) fn pool_provider(name: &str) -> PoolProvider {
     PoolProvider { name: name.to_owned(), weight: 1, ..PoolProvider::default() }
 }
 
-/// Beats every 10 s, lost after 30 s.
+/// Returns settings with a heartbeat interval of 10 s and a timeout of 30 s.
 pub(crate) fn settings() -> Settings {
     Settings { heartbeat_interval_ms: 10_000, heartbeat_timeout_ms: 30_000, ..Settings::default() }
 }
 
-/// Those pools, and the providers `cloud` and `other`.
+/// Returns a fleet configuration with `pools` and the providers `cloud` and `other`.
 pub(crate) fn spec(pools: Vec<PoolSpec>) -> FleetSpec {
     let provider = |name: &str| ProviderSpec {
         name: name.to_owned(),
@@ -137,7 +138,7 @@ impl TestFleet {
         }
     }
 
-    /// A change of leader; the replica that led is the one that leads again.
+    /// Simulates a leader change by opening a new session on the same replica.
     pub(crate) fn new_session(&mut self) {
         (self.store, self.session) = self.group.leading(1);
         self.liveness.open_session(self.store.log_time_ms());
@@ -164,10 +165,10 @@ impl TestFleet {
             .of(controller)
     }
 
-    /// One pass of a controller. The clock stands still, so it must not wait.
+    /// Runs one pass of a controller. The fake clock does not advance, so the pass must not wait.
     pub(crate) fn reconcile(&self, controller: &mut dyn Controller) -> Report {
         let leader = self.leader(controller.name());
-        controller.reconcile(&leader).now_or_never().expect("the pass waits")
+        controller.reconcile(&leader).now_or_never().expect("the pass did not complete immediately")
     }
 
     pub(crate) async fn advance(&self, seconds: u64) {
@@ -183,7 +184,7 @@ impl TestFleet {
         refused.rejection_code().unwrap()
     }
 
-    /// An order that the provider has not answered.
+    /// Adds a launch request that the provider has not confirmed.
     pub(crate) fn order(&self, id: &str, pool: &str) {
         self.order_in_place_of(id, pool, "");
     }
@@ -201,8 +202,9 @@ impl TestFleet {
         }));
     }
 
-    /// A machine that has not registered; its reference is `m-` and the id.
-    pub(crate) fn bought(&self, id: &str, pool: &str) {
+    /// Adds a launched instance with the provider reference `m-<id>`, whose agent has not
+    /// registered.
+    pub(crate) fn launched(&self, id: &str, pool: &str) {
         self.order(id, pool);
         self.answer(id);
     }
@@ -216,13 +218,13 @@ impl TestFleet {
         }));
     }
 
-    /// A machine whose node `m-<id>` has registered.
+    /// Adds a running instance whose node `m-<id>` has registered.
     pub(crate) fn running(&self, id: &str, pool: &str) {
-        self.bought(id, pool);
+        self.launched(id, pool);
         self.register(&format!("m-{id}"), "z1", None);
     }
 
-    /// The same, bought for the machine of instance `replaces`, which goes on.
+    /// Adds a running instance as the replacement for instance `replaces`, which keeps running.
     pub(crate) fn running_in_place_of(&self, id: &str, pool: &str, replaces: &str) {
         self.order_in_place_of(id, pool, replaces);
         self.answer(id);
@@ -242,14 +244,14 @@ impl TestFleet {
         self.accept(Kind::RegisterNode(RegisterNode { request, ..RegisterNode::default() }));
     }
 
-    /// A heartbeat now, with that GPU utilisation.
-    pub(crate) fn beat(&self, node_id: &str, utilization: f64) {
+    /// Records a heartbeat with the given GPU utilization.
+    pub(crate) fn heartbeat(&self, node_id: &str, utilization: f64) {
         let gpu = GpuMetrics { utilization_percent: utilization, ..GpuMetrics::default() };
         let metrics = NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() };
-        self.liveness.beat(self.number(node_id), self.now_ms(), Some(&metrics), 10_000);
+        self.liveness.record_heartbeat(self.number(node_id), self.now_ms(), Some(&metrics), 10_000);
     }
 
-    /// A health report: the worst of its checks, and of the policy over its events.
+    /// Records a health verdict from the given check status and event status.
     pub(crate) fn report(&self, node_id: &str, checks: HealthStatus, events: HealthStatus) {
         let fleet = self.fleet();
         self.accept(Kind::RecordVerdict(RecordVerdict {
@@ -275,14 +277,14 @@ impl TestFleet {
         Arc::clone(self.fleet().instance(id).unwrap())
     }
 
-    /// Ids and states of a pool's instances, by id.
+    /// Returns the ID and state of each instance in a pool, sorted by ID.
     pub(crate) fn states(&self, pool: &str) -> Vec<(String, String)> {
         let fleet = self.fleet();
         let all = fleet.instances_in_pool(pool);
         all.map(|one| (one.id.to_string(), one.state.to_string())).collect()
     }
 
-    /// The kinds of the events whose kind begins with `prefix`, oldest first.
+    /// Returns the kinds of all events whose kind starts with `prefix`, oldest first.
     pub(crate) fn events(&self, prefix: &str) -> Vec<String> {
         let fleet = self.fleet();
         let all = fleet.events_since(0, usize::MAX).map(|event| event.kind.clone());
@@ -290,7 +292,7 @@ impl TestFleet {
     }
 }
 
-/// What steps do and to whom, in a form that tables can hold: `drain m-i1`, `terminate i1`.
+/// Formats steps as short strings for assertions, such as `drain m-i1` or `terminate i1`.
 pub(crate) fn words(steps: &[Kind]) -> Vec<String> {
     steps.iter().map(word).collect()
 }

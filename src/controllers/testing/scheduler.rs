@@ -1,9 +1,9 @@
-//! A scheduler whose nodes a test sets, and that does what it is asked.
+//! A fake scheduler whose nodes and jobs are set by the test.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
-use navarch_notify::Channels;
+use navarch_notify::NotificationTargets;
 use navarch_scheduler::{
     Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
 };
@@ -17,22 +17,22 @@ pub(crate) struct ScriptedScheduler {
 
 #[derive(Default)]
 struct Script {
-    said: Snapshot,
+    snapshot: Snapshot,
     calls: Vec<String>,
     is_silent: bool,
 }
 
 impl ScriptedScheduler {
-    /// Leads to this scheduler, whatever the configuration names.
+    /// Returns notifiers that use this scheduler regardless of the configuration.
     pub(crate) fn notifiers(self: &Arc<Self>) -> Notifiers {
-        let own = Arc::clone(self);
-        Notifiers::built_by(Box::new(|_| Ok(Channels::noop())))
-            .with_schedulers(Box::new(move |_| Ok(Arc::clone(&own) as _)))
+        let scripted = Arc::clone(self);
+        Notifiers::built_by(Box::new(|_| Ok(NotificationTargets::noop())))
+            .with_schedulers(Box::new(move |_| Ok(Arc::clone(&scripted) as _)))
     }
 
-    /// A machine joins, which has that id.
+    /// Adds a scheduler node `name` with the given machine ID.
     pub(crate) fn join(&self, name: &str, machine_id: &str) {
-        self.script().said.nodes.push(SchedulerNode {
+        self.script().snapshot.nodes.push(SchedulerNode {
             name: name.to_owned(),
             machine_ids: vec![machine_id.to_owned()],
             partitions: vec!["a".to_owned()],
@@ -43,31 +43,31 @@ impl ScriptedScheduler {
         });
     }
 
-    /// Changes what it says of a node.
+    /// Modifies the scheduler node `name`.
     pub(crate) fn change(&self, name: &str, change: impl FnOnce(&mut SchedulerNode)) {
         let mut script = self.script();
-        let node = script.said.nodes.iter_mut().find(|node| node.name == name);
+        let node = script.snapshot.nodes.iter_mut().find(|node| node.name == name);
         change(node.expect("a node of that name"));
     }
 
-    /// Jobs run on a node from now on, and no others.
+    /// Sets the jobs that run on node `name`.
     pub(crate) fn run(&self, name: &str, jobs: &[&str]) {
         let work = |id: &&str| Work { id: (*id).to_owned(), ..Work::default() };
         self.change(name, |node| node.work = jobs.iter().map(work).collect());
     }
 
-    /// So many jobs wait for a machine each.
+    /// Sets the queue to `count` pending jobs that each need one machine.
     pub(crate) fn wait(&self, count: u32) {
         let partition = "a".to_owned();
         let work = WaitingWork { partition, count, nodes: 1, ..WaitingWork::default() };
-        self.script().said.waiting = vec![work];
+        self.script().snapshot.waiting = vec![work];
     }
 
     pub(crate) fn silence(&self, is_silent: bool) {
         self.script().is_silent = is_silent;
     }
 
-    /// The calls since the last time, without the looks.
+    /// Returns and clears the recorded calls, which do not include polls.
     pub(crate) fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut self.script().calls)
     }
@@ -95,7 +95,7 @@ impl Scheduler for ScriptedScheduler {
 
     async fn look(&self) -> Result<Snapshot, SchedulerError> {
         let script = self.script();
-        if script.is_silent { Err(silent()) } else { Ok(script.said.clone()) }
+        if script.is_silent { Err(silent()) } else { Ok(script.snapshot.clone()) }
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
@@ -119,7 +119,7 @@ impl Scheduler for ScriptedScheduler {
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
         self.call(format!("remove {node}"))?;
-        self.script().said.nodes.retain(|known| known.name != node);
+        self.script().snapshot.nodes.retain(|known| known.name != node);
         Ok(())
     }
 }

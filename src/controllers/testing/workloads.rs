@@ -1,4 +1,4 @@
-//! A workload system that keeps a list of calls and answers them as it is told.
+//! A fake workload system with scripted responses.
 
 use std::{
     collections::VecDeque,
@@ -9,12 +9,14 @@ use std::{
 use async_trait::async_trait;
 use navarch_host::Clock;
 use navarch_notify::{
-    Channels, DrainStatus, HealthTransition, NodeHealthObserver, Notice, Notifier, NotifyError,
+    DrainStatus, HealthTransition, NodeHealthObserver, Notice, NotificationTargets, Notifier,
+    NotifyError,
 };
 
 use crate::Notifiers;
 
-/// Takes notice of everything and is never done, where a test says nothing else.
+/// A workload system that records calls. By default it accepts every notification and never reports
+/// a node as drained.
 pub(crate) struct ScriptedWorkloads {
     clock: Clock,
     script: Mutex<Script>,
@@ -22,16 +24,16 @@ pub(crate) struct ScriptedWorkloads {
 
 #[derive(Default)]
 struct Script {
-    /// `drain m-i1: maintenance`, `status m-i1`, `health 7 m-i1 unknown unhealthy`, ...
+    /// The recorded calls, such as `drain m-i1: maintenance` or `status m-i1`.
     calls: Vec<String>,
     answers: VecDeque<Answer>,
     statuses: VecDeque<Result<DrainStatus, NotifyError>>,
 }
 
-/// How a notice is answered.
+/// A scripted response to a notification.
 pub(crate) enum Answer {
     Now(Result<(), NotifyError>),
-    /// After this long, with success.
+    /// The notification succeeds after this delay.
     Late(Duration),
 }
 
@@ -52,21 +54,22 @@ impl ScriptedWorkloads {
         Self { clock, script: Mutex::default() }
     }
 
-    /// Leads to this workload system; nodes' health is told where the configuration has a `health_url`.
+    /// Returns notifiers that use this workload system. It also receives health changes if a
+    /// `health_url` is configured.
     pub(crate) fn notifiers(self: &Arc<Self>) -> Notifiers {
-        let own = Arc::clone(self);
+        let scripted = Arc::clone(self);
         Notifiers::built_by(Box::new(move |spec| {
-            let health = (!spec.health_url.is_empty()).then(|| Arc::clone(&own) as _);
-            Ok(Channels { notifier: Arc::clone(&own) as _, health })
+            let health = (!spec.health_url.is_empty()).then(|| Arc::clone(&scripted) as _);
+            Ok(NotificationTargets { notifier: Arc::clone(&scripted) as _, health })
         }))
     }
 
-    /// Answers to the next notices, in the order in which they come.
+    /// Scripts the responses to the next notifications, in order.
     pub(crate) fn answer(&self, answers: impl IntoIterator<Item = Answer>) {
         self.script.lock().unwrap().answers.extend(answers);
     }
 
-    /// Answers to the next questions after a drain.
+    /// Scripts the responses to the next drain status queries.
     pub(crate) fn answer_statuses(
         &self,
         answers: impl IntoIterator<Item = Result<DrainStatus, NotifyError>>,
@@ -74,12 +77,12 @@ impl ScriptedWorkloads {
         self.script.lock().unwrap().statuses.extend(answers);
     }
 
-    /// The calls since the last time.
+    /// Returns and clears the recorded calls.
     pub(crate) fn take_calls(&self) -> Vec<String> {
         std::mem::take(&mut self.script.lock().unwrap().calls)
     }
 
-    async fn told(&self, call: String) -> Result<(), NotifyError> {
+    async fn record_call(&self, call: String) -> Result<(), NotifyError> {
         let answer = {
             let mut script = self.script.lock().unwrap();
             script.calls.push(call);
@@ -103,15 +106,15 @@ fn call(what: &str, notice: &Notice) -> String {
 #[async_trait]
 impl Notifier for ScriptedWorkloads {
     async fn cordon(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.told(call("cordon", notice)).await
+        self.record_call(call("cordon", notice)).await
     }
 
     async fn uncordon(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.told(call("uncordon", notice)).await
+        self.record_call(call("uncordon", notice)).await
     }
 
     async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.told(call("drain", notice)).await
+        self.record_call(call("drain", notice)).await
     }
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
@@ -125,6 +128,6 @@ impl Notifier for ScriptedWorkloads {
 impl NodeHealthObserver for ScriptedWorkloads {
     async fn on_health_transition(&self, transition: &HealthTransition) -> Result<(), NotifyError> {
         let HealthTransition { event_index, node_id, from, to, .. } = transition;
-        self.told(format!("health {event_index} {node_id} {from} {to}")).await
+        self.record_call(format!("health {event_index} {node_id} {from} {to}")).await
     }
 }

@@ -7,16 +7,17 @@ use navarch_client::Client;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 
-/// Tokens that machines found in what they ran at their first boot, by machine.
+/// Join tokens extracted from the machines' user data, by machine ID.
 #[derive(Clone, Default)]
 pub(crate) struct Credentials(Arc<Mutex<HashMap<String, SecretString>>>);
 
 impl Credentials {
-    /// A machine boots with `user_data`: its agent has the token that it finds there, as the one on a real machine.
+    /// Extracts the agent token from a machine's `user_data`, as the boot script of a real machine
+    /// would.
     pub(crate) fn learn(&self, id: &str, user_data: &str) {
         const VARIABLE: &str = "NAVARCH_AGENT_TOKEN=";
         let Some((_, rest)) = user_data.split_once(VARIABLE) else { return };
-        // In JSON within YAML its quotation marks are escaped.
+        // The token's quotes are escaped when the user data is JSON embedded in YAML.
         let rest = rest.trim_start_matches(['\\', '"']);
         let end = rest.find(|one: char| !one.is_ascii_alphanumeric() && one != '_' && one != '-');
         let token = &rest[..end.unwrap_or(rest.len())];
@@ -26,16 +27,16 @@ impl Credentials {
         }
     }
 
-    /// The clients of a machine that has a token of its own: to register with, and to speak for its node with afterwards, and what the
-    /// group is told of the latter.
+    /// Returns a client with the machine's join token, a client with a newly generated node secret,
+    /// and the secret's hash for registration. Returns `None` if the machine has no join token.
     pub(super) fn of(&self, id: &str, base: &Client) -> Option<(Client, Client, Vec<u8>)> {
         let token = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(id).cloned()?;
         let random: [u8; 32] = rand::random();
         let secret = blake3::hash(&random).to_hex().to_string();
         let node = utf8_percent_encode(id, NON_ALPHANUMERIC);
-        let own = SecretString::from(format!("nvn_{secret}_{node}"));
+        let node_token = SecretString::from(format!("nvn_{secret}_{node}"));
         let hash = blake3::hash(secret.as_bytes()).as_bytes().to_vec();
-        Some((base.with_token(&token).ok()?, base.with_token(&own).ok()?, hash))
+        Some((base.with_token(&token).ok()?, base.with_token(&node_token).ok()?, hash))
     }
 }
 
@@ -45,9 +46,10 @@ mod tests {
 
     use super::*;
 
-    /// Without it simulated machines would come with everybody's token, and no run would show that proofs admit them.
+    /// If extraction failed, agents would fall back to the shared token, and no run would exercise
+    /// join tokens.
     #[test]
-    fn the_token_is_found_in_a_cloud_config() {
+    fn agent_token_is_extracted_from_user_data() {
         let credentials = Credentials::default();
         credentials
             .learn("m", r#"{"content": "A=\"b\"\nNAVARCH_AGENT_TOKEN=\"nvj_ab_i-1\"\nB=c"}"#);

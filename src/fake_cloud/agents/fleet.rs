@@ -5,34 +5,36 @@ use navarch_client::{Balance, Client, ClientError, ClientOptions};
 use navarch_host::{Clock, Spawner};
 use navarch_provider::{
     Machine,
-    fake::{AgentBooter, AgentHandle},
+    fake::{AgentHandle, AgentLauncher},
 };
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    credentials::Credentials, life::live, options::AgentOptions, receipts::Receipts, shared::Shared,
+    credentials::Credentials, lifecycle::live, options::AgentOptions, receipts::Receipts,
+    shared::Shared,
 };
 
-/// Calls in flight at once for all agents together, waiting for commands not counted.
+/// Maximum number of concurrent calls across all agents, excluding command polls.
 const CALL_LIMIT: usize = 256;
 
-/// Agents that wait for commands at once; the others take turns.
+/// Maximum number of concurrent command polls. Other agents queue for a slot.
 pub(super) const POLL_LIMIT: usize = 512;
 
 /// Runs the agents of all simulated machines in one task.
 pub struct SimulatedAgents {
-    /// As many can wait as there are machines, which the cloud bounds.
+    /// Queue of machines to start agents for. It is unbounded because the cloud limits the number
+    /// of machines.
     boots: mpsc::UnboundedSender<(Machine, CancellationToken)>,
     credentials: Credentials,
 }
 
 impl SimulatedAgents {
-    /// Starts the task, which ends with `stop`.
+    /// Starts the agents' task, which runs until `stop` is canceled.
     ///
     /// # Errors
     ///
-    /// The addresses of the replicas, the token or the authorities cannot be used.
+    /// Fails if the replica addresses, the token or the CA file are invalid.
     pub fn start(
         options: AgentOptions,
         receipts: Arc<Receipts>,
@@ -66,16 +68,16 @@ impl SimulatedAgents {
         Ok(Self { boots, credentials })
     }
 
-    /// Where machines put the tokens that they boot with.
+    /// Returns the store for the machines' join tokens.
     pub(crate) fn credentials(&self) -> Credentials {
         self.credentials.clone()
     }
 }
 
-impl AgentBooter for SimulatedAgents {
+impl AgentLauncher for SimulatedAgents {
     fn boot(&self, machine: &Machine) -> AgentHandle {
         let stop = CancellationToken::new();
-        // After the stop of all agents there is nobody left to boot one.
+        // The send fails only after the agents' task has stopped, when no agent should start.
         let _ = self.boots.send((machine.clone(), stop.clone()));
         AgentHandle::new(stop)
     }
@@ -93,7 +95,7 @@ async fn run(
             boot = booted.recv() => match boot {
                 Some((machine, unplugged)) => {
                     let shared = Arc::clone(&shared);
-                    // Boxed: the set then holds a pointer for each of thousands.
+                    // Boxing keeps each of the thousands of entries in the set pointer-sized.
                     lives.push(Box::pin(async move {
                         tokio::select! {
                             () = unplugged.cancelled() => {}

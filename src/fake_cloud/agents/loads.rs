@@ -3,14 +3,14 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// How busy a pool's GPUs are before anything is said of them, in percent.
-const AT_FIRST: f64 = 50.0;
+/// Default initial GPU utilization of a pool, in percent.
+const INITIAL_UTILIZATION: f64 = 50.0;
 
-/// How busy the GPUs of pools are, as a function of time.
+/// The simulated GPU utilization of each pool over time.
 #[derive(Debug)]
 pub struct Loads {
-    /// Where nothing is said of a pool, in percent.
-    at_first: f64,
+    /// Utilization of pools that have no ramp, in percent.
+    initial: f64,
     ramps: Mutex<BTreeMap<String, Ramp>>,
 }
 
@@ -24,22 +24,23 @@ struct Ramp {
 
 impl Default for Loads {
     fn default() -> Self {
-        Self::new(AT_FIRST)
+        Self::new(INITIAL_UTILIZATION)
     }
 }
 
 impl Loads {
-    /// Pools of which each is that busy, in percent, until something else is said of it.
-    pub fn new(at_first: f64) -> Self {
-        Self { at_first, ramps: Mutex::default() }
+    /// Creates loads in which every pool starts at the given utilization, in percent.
+    pub fn new(initial: f64) -> Self {
+        Self { initial, ramps: Mutex::default() }
     }
 
-    /// A pool's utilisation, in percent; times in milliseconds since whenever the caller counts from.
+    /// Returns a pool's utilization at `now_ms`, in percent. Times can use any epoch, as long as
+    /// the caller is consistent.
     pub fn of(&self, pool: &str, now_ms: u64) -> f64 {
-        self.lock().get(pool).map_or(self.at_first, |ramp| ramp.at(now_ms))
+        self.lock().get(pool).map_or(self.initial, |ramp| ramp.at(now_ms))
     }
 
-    /// Lets a pool become `to` percent busy within `over_ms`, from wherever it is now.
+    /// Starts a linear ramp from the pool's current utilization to `to` percent over `over_ms`.
     pub fn begin(&self, pool: &str, (to, over_ms): (f64, u64), now_ms: u64) {
         let from = self.of(pool, now_ms);
         let ramp = Ramp { from, to, begun_ms: now_ms, over_ms };
@@ -66,9 +67,8 @@ impl Ramp {
 mod tests {
     use super::*;
 
-    /// Without it a ramp would jump, or begin somewhere else than the pool is.
     #[test]
-    fn a_ramp_goes_on_from_where_the_pool_is() {
+    fn load_ramps_linearly_from_current_utilization() {
         let loads = Loads::default();
         loads.begin("p", (100.0, 1_000), 10_000);
         assert_eq!(
@@ -76,6 +76,6 @@ mod tests {
             [50.0, 75.0, 100.0, 100.0]
         );
         loads.begin("p", (0.0, 0), 20_000);
-        assert_eq!((loads.of("p", 20_000), loads.of("q", 20_000)), (0.0, AT_FIRST));
+        assert_eq!((loads.of("p", 20_000), loads.of("q", 20_000)), (0.0, INITIAL_UTILIZATION));
     }
 }

@@ -1,37 +1,39 @@
-//! Light agents for simulated machines: what a control plane sees of a node, without a node. All of them run
-//! in one task.
+//! Lightweight agents for simulated machines. They look like real nodes to the control plane, and
+//! all of them run in one task.
 //!
-//! | file | what is there |
+//! | item | purpose |
 //! |---|---|
-//! | [`SimulatedAgents`] (`fleet.rs`) | the task, and the `AgentBooter` that hands machines to it |
-//! | [`AgentOptions`] (`options.rs`) | whom they call, and whose figures they tell |
-//! | [`Loads`] (`loads.rs`) | how busy the GPUs of pools are, over time |
-//! | [`NodeFaults`], [`NodeFault`] (`node_faults.rs`) | what is wrong with nodes |
-//! | `shared.rs` | what all agents share |
-//! | `credentials.rs` | tokens that machines were booted with |
-//! | `life.rs` | one agent: register, beat, report health, obey; register again when it is not known |
-//! | `obedience.rs` | executing each command once, whatever is delivered again |
-//! | [`Receipts`], [`Receipt`] (`receipts.rs`) | what commands were got, for a checker |
-//! | [`Beats`], [`Stretch`] (`beats.rs`) | when nodes beat without a gap, for a checker |
-//! | `readings.rs` | what a simulated node says of itself |
+//! | [`SimulatedAgents`] (`fleet.rs`) | the task, which starts an agent for each machine |
+//! | [`AgentOptions`] (`options.rs`) | the replicas to call and the sources of simulated metrics |
+//! | [`Loads`] (`loads.rs`) | each pool's GPU utilization over time |
+//! | [`NodeFaults`], [`NodeFault`] (`node_faults.rs`) | injected node faults |
+//! | `shared.rs` | state shared by all agents |
+//! | `credentials.rs` | join tokens from the machines' user data |
+//! | `lifecycle.rs` | one agent's registration, heartbeat, health report and command loops |
+//! | `command_executor.rs` | executes each command once, even if it is redelivered |
+//! | [`Receipts`], [`Receipt`] (`receipts.rs`) | records received commands for invariant checks |
+//! | [`HeartbeatLog`], [`HeartbeatPeriod`] (`heartbeat_log.rs`) | records uninterrupted heartbeat periods for invariant checks |
+//! | `readings.rs` | builds a simulated node's requests |
 
-mod beats;
+mod command_executor;
 mod credentials;
 mod fleet;
-mod life;
+mod heartbeat_log;
+mod lifecycle;
 mod loads;
 mod node_faults;
-mod obedience;
 mod options;
 mod readings;
 mod receipts;
 mod shared;
 
-pub use beats::{Beats, Stretch};
 pub(super) use credentials::Credentials;
 pub use fleet::SimulatedAgents;
+#[allow(deprecated, reason = "released name")]
+pub use heartbeat_log::{Beats, Stretch};
+pub use heartbeat_log::{HeartbeatLog, HeartbeatPeriod};
 pub use loads::Loads;
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released name")]
 pub use node_faults::{Ailment, Ailments};
 pub use node_faults::{NodeFault, NodeFaults};
 pub use options::AgentOptions;

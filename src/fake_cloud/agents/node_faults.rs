@@ -5,69 +5,69 @@ use std::{
 
 use tokio::sync::watch;
 
-/// What is wrong with a node, as its agent reports it.
+/// The faults that a simulated agent reports for its node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeFault {
-    /// The check that is unhealthy until the node is well again.
+    /// Name of a health check that fails until the fault is cleared.
     pub failing_check: Option<String>,
-    /// The XID that the next report tells of, once.
+    /// An XID to include in the next health report only.
     pub xid: Option<u32>,
 }
 
 impl NodeFault {
-    /// Whether nothing is wrong.
+    /// Returns whether the node has no faults.
     pub fn is_none(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// What is wrong with the nodes of simulated agents: nothing, until somebody says so.
+/// The injected faults of all simulated nodes. Nodes have no faults by default.
 #[derive(Debug, Default)]
 pub struct NodeFaults {
-    /// By node.
-    ill: Mutex<BTreeMap<String, NodeFault>>,
-    /// Counts the changes, so that agents report them at once.
+    /// Faults by node ID.
+    by_node: Mutex<BTreeMap<String, NodeFault>>,
+    /// A change counter that wakes agents so that they report changes immediately.
     changes: watch::Sender<u64>,
 }
 
 impl NodeFaults {
-    /// What is wrong with a node.
+    /// Returns a node's current faults.
     pub fn of(&self, node_id: &str) -> NodeFault {
         self.lock().get(node_id).cloned().unwrap_or_default()
     }
 
-    /// Says what is wrong with a node from now on; its agent reports at once.
-    pub fn set(&self, node_id: &str, ailment: NodeFault) {
-        if ailment.is_none() {
+    /// Replaces a node's faults. Its agent reports the change immediately.
+    pub fn set(&self, node_id: &str, fault: NodeFault) {
+        if fault.is_none() {
             self.lock().remove(node_id);
         } else {
-            self.lock().insert(node_id.to_owned(), ailment);
+            self.lock().insert(node_id.to_owned(), fault);
         }
         self.changes.send_modify(|count| *count += 1);
     }
 
-    /// An XID was told of.
-    pub(super) fn told(&self, node_id: &str, xid: u32) {
-        let mut ill = self.lock();
-        if let Some(ailment) = ill.get_mut(node_id).filter(|one| one.xid == Some(xid)) {
-            ailment.xid = None;
-            if ailment.is_none() {
-                ill.remove(node_id);
+    /// Clears an XID after it has been reported.
+    pub(super) fn mark_reported(&self, node_id: &str, xid: u32) {
+        let mut by_node = self.lock();
+        if let Some(fault) = by_node.get_mut(node_id).filter(|one| one.xid == Some(xid)) {
+            fault.xid = None;
+            if fault.is_none() {
+                by_node.remove(node_id);
             }
         }
     }
 
-    /// Waits until something else is wrong with a node than `known`.
-    pub(super) async fn news(&self, node_id: &str, known: &NodeFault) {
+    /// Waits until the node's faults differ from `known`.
+    pub(super) async fn wait_for_change(&self, node_id: &str, known: &NodeFault) {
         let mut changes = self.changes.subscribe();
         while self.of(node_id) == *known {
-            // The sender lives as long as this does.
+            // The wait cannot fail, because `self` owns the sender.
             let _ = changes.changed().await;
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, NodeFault>> {
-        self.ill.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_node.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -83,19 +83,18 @@ pub type Ailments = NodeFaults;
 mod tests {
     use super::*;
 
-    /// Without it an XID would be told of at every report, or be forgotten before it was told of.
     #[tokio::test]
-    async fn an_xid_is_told_of_once_and_a_check_fails_on() {
-        let ailments = NodeFaults::default();
+    async fn reported_xid_is_cleared_and_failing_check_persists() {
+        let faults = NodeFaults::default();
         let both = NodeFault { failing_check: Some("nvlink".to_owned()), xid: Some(79) };
-        ailments.set("n", both.clone());
-        ailments.news("n", &NodeFault::default()).await;
-        ailments.told("n", 80);
-        assert_eq!(ailments.of("n"), both);
-        ailments.told("n", 79);
-        assert_eq!(ailments.of("n"), NodeFault { xid: None, ..both.clone() });
-        ailments.set("n", NodeFault::default());
-        ailments.news("n", &both).await;
-        assert!(ailments.of("n").is_none());
+        faults.set("n", both.clone());
+        faults.wait_for_change("n", &NodeFault::default()).await;
+        faults.mark_reported("n", 80);
+        assert_eq!(faults.of("n"), both);
+        faults.mark_reported("n", 79);
+        assert_eq!(faults.of("n"), NodeFault { xid: None, ..both.clone() });
+        faults.set("n", NodeFault::default());
+        faults.wait_for_change("n", &both).await;
+        assert!(faults.of("n").is_none());
     }
 }

@@ -3,33 +3,33 @@ use std::{path::PathBuf, sync::Arc};
 use navarch_host::{Network, SystemNetwork};
 use secrecy::SecretString;
 
-use super::{Beats, Loads, NodeFaults};
+use super::{HeartbeatLog, Loads, NodeFaults};
 
-/// Whom simulated agents call, and what they say of their nodes.
+/// Connection settings and simulated data for simulated agents.
 #[derive(Clone, Debug)]
 pub struct AgentOptions {
-    /// The replicas: `host:port`, or with a scheme.
+    /// Replica addresses, as `host:port` or as URLs.
     pub replicas: Vec<String>,
-    /// Sent as `authorization: Bearer <token>`.
+    /// The token that agents send as `authorization: Bearer <token>`.
     pub token: Option<SecretString>,
-    /// PEM file of the authorities that may sign a replica's certificate; none: the system's.
+    /// PEM file with the CAs for verifying replica certificates. `None` uses the system's CAs.
     pub ca_file: Option<PathBuf>,
-    /// Accept any certificate of a replica.
+    /// Whether to skip verification of replica certificates.
     pub insecure: bool,
-    /// How replicas are reached.
+    /// The network used to connect to replicas.
     pub network: Arc<dyn Network>,
-    /// The provider's name that nodes register under, for machines without the label `navarch.provider`.
+    /// The provider name that nodes register with if their machine has no `navarch.provider` label.
     pub provider: String,
-    /// How busy they say that their GPUs are, by the clock's wall time.
+    /// The GPU utilization that agents report, as a function of wall-clock time.
     pub loads: Arc<Loads>,
-    /// What they say is wrong with their nodes.
+    /// The node faults that agents report.
     pub ailments: Arc<NodeFaults>,
-    /// Where it is noted when they beat.
-    pub beats: Arc<Beats>,
+    /// The log in which agents record their heartbeats.
+    pub beats: Arc<HeartbeatLog>,
 }
 
 impl AgentOptions {
-    /// Agents that call `replicas` without a token, half busy.
+    /// Returns options for agents that call `replicas` without a token and report 50% utilization.
     pub fn new(replicas: Vec<String>) -> Self {
         Self {
             replicas,

@@ -7,7 +7,7 @@ use super::node_faults::NodeFault;
 /// Memory of a simulated GPU: 80 GiB.
 const GPU_MEMORY: i64 = 80 << 30;
 
-/// What a simulated node says of itself at its registration.
+/// Builds the registration request of a simulated node.
 pub(super) fn registration(
     machine: &Machine,
     (provider, boot): (&str, u64),
@@ -16,7 +16,8 @@ pub(super) fn registration(
     if let Some(pool) = machine.labels.get(labels::POOL) {
         node_labels.insert("pool".to_owned(), pool.clone());
     }
-    // Labels of Navarch are not for configurations: a pool says with one of its own what its simulated agents may repair.
+    // Configurations cannot set Navarch's reserved labels, so a pool lists its simulated agents'
+    // repairs in the custom label `repairs`.
     let repairs = machine.labels.get("repairs");
     if let Some(repairs) = repairs {
         node_labels.insert(REPAIR_LABEL.to_owned(), repairs.clone());
@@ -47,7 +48,8 @@ pub(super) fn registration(
             external_ip: ip,
             kernel_version: "simulated".to_owned(),
             labels: node_labels.into_iter().collect(),
-            // Who says it can be restarted by the cloud.
+            // A boot ID makes the node eligible for restarts by the cloud, so only nodes with
+            // repairs send one.
             boot_id: repairs.map(|_| boot.to_string()).unwrap_or_default(),
         }),
         ..api::RegisterNodeRequest::default()
@@ -59,16 +61,21 @@ fn gpu_uuid(machine: &Machine, index: u32) -> String {
     format!("GPU-{}", &digest.to_hex()[..32])
 }
 
-/// The `beat`th heartbeat: figures that move a little, around the utilisation given.
-pub(super) fn heartbeat(machine: &Machine, beat: u64, utilization: f64) -> api::HeartbeatRequest {
+/// Builds the heartbeat with sequence number `sequence`. Its metrics vary slightly around
+/// `utilization`.
+pub(super) fn heartbeat(
+    machine: &Machine,
+    sequence: u64,
+    utilization: f64,
+) -> api::HeartbeatRequest {
     let gpu_metrics = (0..machine.gpu_count)
         .map(|index| {
-            let sway = sway(beat + u64::from(index));
+            let jitter = jitter(sequence + u64::from(index));
             api::GpuMetrics {
                 gpu_index: index.cast_signed(),
                 temperature: 55,
                 power_usage: 400,
-                utilization_percent: (utilization + sway).clamp(0.0, 100.0),
+                utilization_percent: (utilization + jitter).clamp(0.0, 100.0),
                 memory_used: GPU_MEMORY / 2,
             }
         })
@@ -77,25 +84,26 @@ pub(super) fn heartbeat(machine: &Machine, beat: u64, utilization: f64) -> api::
         node_id: machine.id.clone(),
         timestamp: None,
         metrics: Some(api::NodeMetrics {
-            cpu_usage_percent: (20.0 + sway(beat)).clamp(0.0, 100.0),
+            cpu_usage_percent: (20.0 + jitter(sequence)).clamp(0.0, 100.0),
             memory_usage_percent: 40.0,
             gpu_metrics,
         }),
     }
 }
 
-/// -4 to 4 percent.
-fn sway(step: u64) -> f64 {
+/// Returns a periodic offset between -4 and 4 percentage points.
+fn jitter(step: u64) -> f64 {
     [0.0, 2.0, 4.0, 2.0, 0.0, -2.0, -4.0, -2.0][usize::try_from(step % 8).unwrap_or(0)]
 }
 
-/// A report of the checks that were asked for, in which all is well but the ailment.
+/// Builds a health report for the enabled checks. Everything is healthy except for the injected
+/// fault.
 pub fn health_report(
     node_id: &str,
     checks: &[String],
-    ailment: &NodeFault,
+    fault: &NodeFault,
 ) -> api::ReportHealthRequest {
-    let failing = ailment.failing_check.as_ref();
+    let failing = fault.failing_check.as_ref();
     let unasked = failing.filter(|name| !checks.contains(name));
     let result = |name: &String| {
         let healthy = failing != Some(name);
@@ -109,11 +117,11 @@ pub fn health_report(
         }
     };
     let results = checks.iter().chain(unasked).map(result).collect();
-    let events = ailment.xid.map(xid_event).into_iter().collect();
+    let events = fault.xid.map(xid_event).into_iter().collect();
     api::ReportHealthRequest { node_id: node_id.to_owned(), results, events }
 }
 
-/// As the agents of real machines tell of an XID.
+/// Builds an XID event in the format of a real agent.
 fn xid_event(code: u32) -> api::HealthEvent {
     api::HealthEvent {
         event_type: api::HealthEventType::Xid.into(),

@@ -6,49 +6,49 @@ use std::{
 use navarch_provider::timestamp;
 use serde::Serialize;
 
-/// Receipts kept; the oldest go first.
+/// Maximum number of stored receipts. The oldest is evicted first.
 const RECEIPT_LIMIT: usize = 100_000;
 
-/// What became of one node command at its node.
+/// The delivery and execution counts of one command on one simulated node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Receipt {
-    /// The node.
+    /// ID of the node that received the command.
     pub node_id: String,
-    /// The command.
+    /// ID of the command.
     pub command_id: String,
-    /// Its type, by its full name.
+    /// The full protobuf name of the command type.
     #[serde(rename = "type")]
     pub kind: String,
-    /// How often it was delivered.
+    /// Number of times the command was delivered.
     pub deliveries: u32,
-    /// How often it was executed.
+    /// Number of times the command was executed.
     pub executions: u32,
-    /// How often its acknowledgement was accepted.
+    /// Number of acknowledgments that the control plane accepted.
     pub acknowledgements: u32,
-    /// When it was first delivered, in milliseconds since the Unix epoch; RFC 3339 on the wire.
+    /// Time of the first delivery, in milliseconds since the Unix epoch. Serialized as RFC 3339.
     #[serde(rename = "first_at", with = "timestamp::required")]
     pub first_at_ms: u64,
 }
 
-/// Every command that simulated agents have got.
+/// Records the commands that simulated agents have received.
 #[derive(Debug, Default)]
-pub struct Receipts(Mutex<Kept>);
+pub struct Receipts(Mutex<Records>);
 
 #[derive(Debug, Default)]
-struct Kept {
-    /// By node and command.
+struct Records {
+    /// Receipts by node ID and command ID.
     receipts: HashMap<(String, String), Receipt>,
     order: VecDeque<(String, String)>,
 }
 
 impl Receipts {
-    /// Every receipt, in the order of the first delivery.
+    /// Returns all receipts in order of first delivery.
     pub fn all(&self) -> Vec<Receipt> {
-        let kept = self.lock();
-        kept.order.iter().filter_map(|key| kept.receipts.get(key).cloned()).collect()
+        let records = self.lock();
+        records.order.iter().filter_map(|key| records.receipts.get(key).cloned()).collect()
     }
 
-    /// Changes the receipt of a command, which is new at its first delivery.
+    /// Updates a command's receipt, creating it on first delivery.
     pub(super) fn note(
         &self,
         (node_id, command_id): (&str, &str),
@@ -57,8 +57,8 @@ impl Receipts {
         change: impl FnOnce(&mut Receipt),
     ) {
         let key = (node_id.to_owned(), command_id.to_owned());
-        let mut kept = self.lock();
-        let Kept { receipts, order } = &mut *kept;
+        let mut records = self.lock();
+        let Records { receipts, order } = &mut *records;
         let receipt = receipts.entry(key.clone()).or_insert_with(|| {
             order.push_back(key);
             Receipt {
@@ -79,7 +79,7 @@ impl Receipts {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Kept> {
+    fn lock(&self) -> MutexGuard<'_, Records> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -6,7 +6,7 @@ use tokio::sync::Semaphore;
 
 use super::{credentials::Credentials, options::AgentOptions, receipts::Receipts};
 
-/// What all agents share.
+/// State shared by all simulated agents.
 #[derive(Clone)]
 pub(super) struct Shared {
     pub(super) client: Client,

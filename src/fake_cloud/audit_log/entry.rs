@@ -3,39 +3,40 @@ use std::collections::BTreeMap;
 use navarch_provider::timestamp;
 use serde::{Deserialize, Serialize};
 
-/// One request, or one effect that came later than its request.
+/// An audit log entry for one request, or for the delayed effect of an earlier request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditLogEntry {
-    /// Counts from 1 without a gap.
+    /// Sequence number. It starts at 1 and has no gaps.
     pub seq: u64,
-    /// When, in milliseconds since the Unix epoch; RFC 3339 on the wire.
+    /// Time of the entry, in milliseconds since the Unix epoch. Serialized as RFC 3339.
     #[serde(rename = "at", with = "timestamp::required")]
     pub at_ms: u64,
     /// The HTTP method.
     pub method: String,
-    /// `navarch-session` of the request.
+    /// The request's `navarch-session` header.
     pub session: Option<u64>,
-    /// `idempotency-key` of the request; for a request about one machine, the key that bought it.
+    /// The request's `idempotency-key` header. For a request about an existing machine, the key
+    /// that launched it.
     pub idempotency_key: Option<String>,
-    /// The cloud's id of the machine that the request was about or bought.
+    /// The cloud's ID of the machine that the request launched or referred to.
     pub instance_id: Option<String>,
-    /// What it did.
+    /// The request's effect on the number of machines.
     pub effect: Effect,
-    /// Machines bought and not given back, by pool, after the effect; pools without any are left out.
+    /// Number of live machines per pool after the request. Pools without machines are omitted.
     pub live_by_pool: BTreeMap<String, u32>,
-    /// Who asked: `user-agent`, and the address that the request came from.
+    /// The caller's `user-agent` header and remote address.
     pub caller: String,
 }
 
-/// What a request did to the number of machines.
+/// The effect of a request on the number of machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Effect {
-    /// One more.
+    /// A machine was launched.
     Created,
-    /// One less.
+    /// A machine was terminated.
     Terminated,
-    /// Nothing.
+    /// The number of machines did not change.
     #[default]
     None,
 }

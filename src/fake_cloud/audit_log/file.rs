@@ -7,30 +7,30 @@ use std::{
 use super::line::Line;
 use crate::FakeCloudError;
 
-/// An open ledger, locked against a second fake cloud.
+/// An open audit log file, locked so that no other fake cloud can use it.
 #[derive(Debug)]
 pub struct AuditLogFile {
     pub(super) file: File,
     pub(super) path: PathBuf,
-    /// Bytes of whole lines.
+    /// Length of the file's complete lines, in bytes.
     pub(super) length: u64,
 }
 
-/// What an opened ledger holds.
+/// The result of replaying an audit log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Replay {
-    /// Number of the last line; 0: none.
+    /// Sequence number of the last line, or 0 if the log is empty.
     pub last_seq: u64,
-    /// Bytes of an unfinished last line that were cut off: nobody was told of it.
+    /// Number of bytes truncated from an incomplete last line. No response was sent for that line.
     pub torn_bytes: u64,
 }
 
 impl AuditLogFile {
-    /// Opens or creates `path`, and hands every line to `visit`, in order.
+    /// Opens or creates the audit log at `path` and calls `visit` for each line in order.
     ///
     /// # Errors
     ///
-    /// The file is in use, cannot be read, or is damaged before its last line.
+    /// Fails if the file is locked, cannot be read, or is corrupt before its last line.
     pub fn open(
         path: &Path,
         mut visit: impl FnMut(Line),

@@ -4,54 +4,54 @@ use serde_json::Value;
 
 use super::entry::AuditLogEntry;
 
-/// A line of the file: an entry, and what it takes to do its effect again.
+/// A line of the audit log file: an entry and the data needed to replay its effect.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Line {
-    /// What the ledger shows.
+    /// The entry that `GET /v1/ledger` returns.
     #[serde(flatten)]
     pub entry: AuditLogEntry,
-    /// What has changed, if anything.
+    /// The state change to replay, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<Change>,
 }
 
-/// What a line has changed.
+/// A state change recorded in the audit log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "kind")]
 pub enum Change {
-    /// A machine was bought.
+    /// A machine was launched.
     Bought {
-        /// As it is when it runs.
+        /// The machine in its running state.
         machine: Box<Machine>,
-        /// What it was ordered with.
+        /// The body of the launch request.
         body: Value,
     },
-    /// A machine was given back, or taken away.
+    /// A machine was terminated or vanished.
     Ended {
         /// The machine's id.
         id: String,
-        /// Whether it left no trace.
+        /// Whether the machine disappeared from the API instead of being listed as terminated.
         vanished: bool,
     },
-    /// An order was accepted whose effect comes later.
+    /// A launch request was accepted and takes effect later.
     Delayed {
-        /// Its idempotency key.
+        /// The request's idempotency key.
         key: String,
-        /// What was ordered.
+        /// The body of the launch request.
         body: String,
-        /// When it takes effect, in milliseconds since the Unix epoch.
+        /// The time at which the launch takes effect, in milliseconds since the Unix epoch.
         due_ms: u64,
     },
-    /// A delayed order was refused when it was tried.
+    /// A delayed launch request was rejected when it was executed.
     Dropped {
-        /// Its idempotency key.
+        /// The request's idempotency key.
         key: String,
     },
-    /// The agent of a live machine was switched.
+    /// The agent of a live machine was started or stopped.
     Agent {
         /// The machine's id.
         id: String,
-        /// Whether it runs now.
+        /// Whether the agent is running after the change.
         on: bool,
     },
 }

@@ -1,11 +1,12 @@
-//! The ledger: one JSON line a request and effect, in order, appended and never rewritten.
+//! The fake cloud's append-only audit log (`--ledger`), with one JSON line per request or delayed
+//! effect.
 //!
-//! | file | what is there |
+//! | item | purpose |
 //! |---|---|
-//! | [`AuditLogEntry`], [`Effect`] (`entry.rs`) | what `GET /v1/ledger` shows |
-//! | [`Change`], [`Line`] (`line.rs`) | what the file holds besides: enough to build every machine again |
-//! | [`AuditLogFile`] (`file.rs`) | opening, locking, replaying, cutting off a torn end |
-//! | [`AuditLogWriter`] (`writer.rs`) | the thread that appends and syncs, many lines at once |
+//! | [`AuditLogEntry`], [`Effect`] (`entry.rs`) | the entries returned by `GET /v1/ledger` |
+//! | [`Change`], [`Line`] (`line.rs`) | additional data in the file, used to rebuild the machines |
+//! | [`AuditLogFile`] (`file.rs`) | opens, locks and replays the file, and truncates a torn last line |
+//! | [`AuditLogWriter`] (`writer.rs`) | the thread that appends and syncs lines in batches |
 
 mod entry;
 mod file;

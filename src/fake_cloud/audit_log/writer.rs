@@ -14,13 +14,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 use super::{file::AuditLogFile, line::Line};
 use crate::FakeCloudError;
 
-/// Lines that wait for the storage thread; one more waits for its turn to enter.
+/// Capacity of the writer thread's queue. Callers wait while the queue is full.
 const QUEUE_LIMIT: usize = 1_024;
 
-/// Lines written and synced together.
+/// Maximum number of lines per write and sync.
 const BATCH_LIMIT: usize = 256;
 
-/// The end of the ledger: appends lines on a thread of its own, in the order in which their slots were used.
+/// Appends lines to the audit log on a dedicated thread, in the order in which they are sent.
 #[derive(Clone, Debug)]
 pub struct AuditLogWriter {
     queue: mpsc::Sender<Job>,
@@ -34,25 +34,27 @@ struct Job {
     written: oneshot::Sender<()>,
 }
 
-/// A place in the queue. Taking one may wait; using it does not, so that it can be used under a lock.
+/// A reserved slot in the write queue. Reserving may wait but sending does not, so a slot can be
+/// used while holding a lock.
 #[derive(Debug)]
 pub struct Slot(mpsc::OwnedPermit<Job>);
 
-/// Ready when a line and all before it are in the file, and synced if one of them changed anything.
+/// Completes when a line and all earlier lines are written. Lines that record a change are also
+/// synced.
 #[derive(Debug)]
 pub struct Written(oneshot::Receiver<()>);
 
-/// The ledger cannot be written any more; the fake cloud is about to stop.
+/// The audit log can no longer be written, and the fake cloud is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the ledger cannot be written any more")]
 pub struct AuditLogClosed;
 
 impl AuditLogWriter {
-    /// Starts the thread.
+    /// Starts the writer thread.
     ///
     /// # Errors
     ///
-    /// The thread could not be started.
+    /// Fails if the thread cannot be spawned.
     pub fn start(ledger: AuditLogFile, spawner: &dyn Spawner) -> Result<Self, FakeCloudError> {
         let (queue, jobs) = mpsc::channel(QUEUE_LIMIT);
         let (failed, failure) = watch::channel(None);
@@ -68,17 +70,17 @@ impl AuditLogWriter {
         Ok(Self { queue, committed, failure, path })
     }
 
-    /// A place for one line.
+    /// Reserves a queue slot for one line.
     ///
     /// # Errors
     ///
-    /// [`AuditLogClosed`] after a write failed.
+    /// Returns [`AuditLogClosed`] after a write has failed.
     pub async fn slot(&self) -> Result<Slot, AuditLogClosed> {
         let permit = self.queue.clone().reserve_owned().await;
         permit.map(Slot).map_err(|_| AuditLogClosed)
     }
 
-    /// Waits until a write has failed; for ever if none does.
+    /// Waits until a write fails and returns the error. Never completes otherwise.
     pub async fn failed(&self) -> FakeCloudError {
         let mut failure = self.failure.clone();
         let error = loop {
@@ -95,42 +97,43 @@ impl AuditLogWriter {
         }
     }
 
-    /// Gives this end up, and waits until all others have been, what was sent is written and the file is
-    /// closed.
+    /// Drops this handle and waits until all other handles are dropped, all queued lines are
+    /// written and the file is closed.
     pub async fn closed(self) {
         let mut failure = self.failure;
         drop(self.queue);
-        // The other end is dropped with the thread, after the file.
+        // The watch sender is dropped when the thread exits, which happens after the file is
+        // closed.
         while failure.changed().await.is_ok() {}
     }
 
-    /// Bytes of the file that hold whole lines.
+    /// Returns the length of the file's complete lines, in bytes.
     pub fn committed(&self) -> u64 {
         self.committed.load(Ordering::Acquire)
     }
 
-    /// Where the file is.
+    /// Returns the path of the audit log.
     pub fn path(&self) -> &PathBuf {
         &self.path
     }
 }
 
 impl Slot {
-    /// Puts `line` into the queue.
+    /// Queues `line` for writing.
     pub fn send(self, line: Line) -> Written {
         let (written, receiver) = oneshot::channel();
-        // The sender that comes back is another clone of the queue's end, of which there are more.
+        // `send` returns a clone of the queue's sender, which is not needed.
         drop(self.0.send(Job { line, written }));
         Written(receiver)
     }
 }
 
 impl Written {
-    /// Waits for it.
+    /// Waits until the line is written.
     ///
     /// # Errors
     ///
-    /// [`AuditLogClosed`] if the line could not be written.
+    /// Returns [`AuditLogClosed`] if the line could not be written.
     pub async fn wait(self) -> Result<(), AuditLogClosed> {
         self.0.await.map_err(|_| AuditLogClosed)
     }
@@ -157,7 +160,7 @@ fn run(mut file: File, mut jobs: mpsc::Receiver<Job>, committed: &AtomicU64) -> 
         }
         committed.fetch_add(buffer.len() as u64, Ordering::Release);
         for job in batch.drain(..) {
-            // Whoever asked may have gone away; the line stands.
+            // The caller may have been canceled. The line is written regardless.
             let _ = job.written.send(());
         }
     }

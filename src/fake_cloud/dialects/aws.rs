@@ -1,4 +1,4 @@
-//! Amazon EC2's Query API. Source of every name: its API reference, version 2016-11-15.
+//! Emulates the Amazon EC2 Query API. All names come from the API reference, version 2016-11-15.
 
 use std::{collections::BTreeMap, fmt::Write as _, sync::Arc};
 
@@ -19,9 +19,9 @@ use super::{
     limits::Limits,
     native::{self, Refused},
 };
-use crate::{http::Service, inner::Asked};
+use crate::{http::Service, inner::RequestInfo};
 
-/// Parameters by name.
+/// Request parameters by name.
 type Parameters = BTreeMap<String, String>;
 
 pub(super) fn routes() -> Router<Service> {
@@ -31,7 +31,7 @@ pub(super) fn routes() -> Router<Service> {
 async fn call(
     State(service): State<Service>,
     Extension(limits): Extension<Arc<Limits>>,
-    asked: Asked,
+    request_info: RequestInfo,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
@@ -39,17 +39,17 @@ async fn call(
     let action = parameters.get("Action").cloned().unwrap_or_default();
     let answered = async {
         admit(&service, &headers, &body)?;
-        if !limits.take(&action, service.estate.clock()) {
+        if !limits.take(&action, service.cloud_state.clock()) {
             let message = "Request limit exceeded.";
             return Err(Refused::new(StatusCode::SERVICE_UNAVAILABLE, "rate_limited", message));
         }
         match action.as_str() {
-            "RunInstances" => run(&service, asked, &parameters).await,
-            "DescribeInstances" => describe(&service, asked, &parameters).await,
-            "TerminateInstances" => terminate(&service, asked, &parameters).await,
-            "RebootInstances" => reboot(&service, asked, &parameters).await,
+            "RunInstances" => run(&service, request_info, &parameters).await,
+            "DescribeInstances" => describe(&service, request_info, &parameters).await,
+            "TerminateInstances" => terminate(&service, request_info, &parameters).await,
+            "RebootInstances" => reboot(&service, request_info, &parameters).await,
             "CreateTags" => tag(&service, &parameters),
-            "DescribeInstanceTypes" => types(&service, asked).await,
+            "DescribeInstanceTypes" => types(&service, request_info).await,
             "DescribeImages" => {
                 Ok("<imagesSet><item><rootDeviceName>/dev/sda1</rootDeviceName></item></imagesSet>"
                     .to_owned())
@@ -78,7 +78,8 @@ fn parse(body: &[u8]) -> Parameters {
     Query::try_from_uri(&uri).map(|Query(parameters)| parameters).unwrap_or_default()
 }
 
-/// The cloud's token is the secret of whatever access key signs the call.
+/// Checks the request's signature. The fake cloud's token is the secret key for every access key
+/// ID.
 fn admit(service: &Service, headers: &HeaderMap, body: &[u8]) -> Result<(), Refused> {
     let is_signed = match &service.token {
         Some(secret) => signed_by(secret, headers, &String::from_utf8_lossy(body)),
@@ -90,13 +91,17 @@ fn admit(service: &Service, headers: &HeaderMap, body: &[u8]) -> Result<(), Refu
         .ok_or_else(|| Refused::new(StatusCode::UNAUTHORIZED, "unauthorized", message))
 }
 
-/// Values of `NAME.1`, `NAME.2` and so on.
+/// Returns the values of the parameters `NAME.1`, `NAME.2` and so on.
 fn numbered<'a>(parameters: &'a Parameters, name: &str) -> Vec<&'a str> {
     let values = (1..).map_while(|number| parameters.get(&format!("{name}.{number}")));
     values.map(String::as_str).collect()
 }
 
-async fn run(service: &Service, asked: Asked, parameters: &Parameters) -> Result<String, Refused> {
+async fn run(
+    service: &Service,
+    request_info: RequestInfo,
+    parameters: &Parameters,
+) -> Result<String, Refused> {
     if parameters.get("DryRun").is_some_and(|dry| dry == "true") {
         let message = "Request would have succeeded, but DryRun flag is set.";
         return Err(Refused::new(StatusCode::PRECONDITION_FAILED, "DryRunOperation", message));
@@ -121,7 +126,7 @@ async fn run(service: &Service, asked: Asked, parameters: &Parameters) -> Result
     };
     let token = text("ClientToken");
     let key = if token.is_empty() { uuid::Uuid::new_v4().to_string() } else { token };
-    let machine = native::order(service, asked, &key, &spec).await?;
+    let machine = native::order(service, request_info, &key, &spec).await?;
     Ok(format!(
         "<reservationId>r-1</reservationId><groupSet/><instancesSet>{}</instancesSet>",
         item(&machine)
@@ -136,10 +141,10 @@ fn tags(parameters: &Parameters, prefix: &str) -> BTreeMap<String, String> {
     tags.collect()
 }
 
-/// The ledger knows nothing of it: after a restart the tags are gone.
+/// Handles `CreateTags`. Tags are not written to the audit log, so they are lost on restart.
 fn tag(service: &Service, parameters: &Parameters) -> Result<String, Refused> {
     for id in numbered(parameters, "ResourceId") {
-        if !service.estate.lock().cloud.add_labels(id, tags(parameters, "")) {
+        if !service.cloud_state.lock().cloud.add_labels(id, tags(parameters, "")) {
             let message = format!("The instance ID '{id}' does not exist");
             return Err(Refused::new(StatusCode::BAD_REQUEST, "not_found", message));
         }
@@ -147,14 +152,14 @@ fn tag(service: &Service, parameters: &Parameters) -> Result<String, Refused> {
     Ok("<return>true</return>".to_owned())
 }
 
-/// A zone is its region's name with a letter.
+/// Returns the region of an availability zone by removing the zone's letter suffix.
 fn region(zone: &str) -> String {
     zone.trim_end_matches(|letter: char| letter.is_ascii_lowercase()).to_owned()
 }
 
 async fn describe(
     service: &Service,
-    asked: Asked,
+    request_info: RequestInfo,
     parameters: &Parameters,
 ) -> Result<String, Refused> {
     let ids = numbered(parameters, "InstanceId");
@@ -163,15 +168,16 @@ async fn describe(
         let label = tag.zip(parameters.get("Filter.1.Value.1").map(String::as_str));
         let after = parameters.get("NextToken").map_or("", String::as_str);
         let size = parameters.get("MaxResults").and_then(|size| size.parse().ok()).unwrap_or(1_000);
-        native::list(service, asked, label, (after, size)).await?
+        native::list(service, request_info, label, (after, size)).await?
     } else {
         let mut found = Vec::new();
         for id in ids {
-            found.push(match native::get(service, asked.clone(), id).await {
-                // It shows for an hour what has ended, however it ended.
+            found.push(match native::get(service, request_info.clone(), id).await {
+                // EC2 keeps showing a terminated instance for an hour, regardless of how it was
+                // terminated.
                 Err(refused) if refused.code == "not_found" => {
-                    let now_ms = service.estate.clock().wall_ms();
-                    service.estate.lock().cloud.ended(id, now_ms).ok_or(refused)?
+                    let now_ms = service.cloud_state.clock().wall_ms();
+                    service.cloud_state.lock().cloud.ended(id, now_ms).ok_or(refused)?
                 }
                 answer => answer?,
             });
@@ -192,12 +198,12 @@ async fn describe(
 
 async fn terminate(
     service: &Service,
-    asked: Asked,
+    request_info: RequestInfo,
     parameters: &Parameters,
 ) -> Result<String, Refused> {
     let mut changed = String::new();
     for id in numbered(parameters, "InstanceId") {
-        let ended = native::terminate(service, asked.clone(), id).await?;
+        let ended = native::terminate(service, request_info.clone(), id).await?;
         let state = ended.map_or(MachineState::Terminated, |machine| machine.state);
         let _ = write!(
             changed,
@@ -210,11 +216,11 @@ async fn terminate(
 
 async fn reboot(
     service: &Service,
-    asked: Asked,
+    request_info: RequestInfo,
     parameters: &Parameters,
 ) -> Result<String, Refused> {
     for id in numbered(parameters, "InstanceId") {
-        let revived = service.estate.revive(&asked, id).await.ok().flatten();
+        let revived = service.cloud_state.revive(&request_info, id).await.ok().flatten();
         revived.ok_or_else(|| {
             Refused::new(
                 StatusCode::BAD_REQUEST,
@@ -226,13 +232,13 @@ async fn reboot(
     Ok("<return>true</return>".to_owned())
 }
 
-async fn types(service: &Service, asked: Asked) -> Result<String, Refused> {
-    let types = native::types(service, asked, ProviderKind::Aws).await?;
-    let told = types
+async fn types(service: &Service, request_info: RequestInfo) -> Result<String, Refused> {
+    let types = native::types(service, request_info, ProviderKind::Aws).await?;
+    let type_items = types
         .iter()
         .filter(|one| one.available)
         .fold(String::new(), |text, one| text + &offer(one));
-    Ok(format!("<instanceTypeSet>{told}</instanceTypeSet>"))
+    Ok(format!("<instanceTypeSet>{type_items}</instanceTypeSet>"))
 }
 
 fn offer(one: &InstanceType) -> String {

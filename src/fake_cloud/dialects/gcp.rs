@@ -1,4 +1,4 @@
-//! Google Compute Engine. Source of every name: its REST reference, version v1.
+//! Emulates the Google Compute Engine API. All names come from the REST reference, version v1.
 
 use std::{
     collections::BTreeMap,
@@ -20,19 +20,19 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::native::{self, Refused};
-use crate::{http::Service, inner::Asked};
+use crate::{http::Service, inner::RequestInfo};
 
-/// What follows the question mark of a request.
+/// The query parameters of a request.
 type Parameters = BTreeMap<String, String>;
 
-/// Changes that were accepted: what became of each, by its name.
+/// Asynchronous operations by name.
 type Operations = Arc<Mutex<BTreeMap<String, Operation>>>;
 
 #[derive(Clone)]
 struct Operation {
-    /// How often it was asked about: it is never over at once.
-    asked: u32,
-    /// The request that began it.
+    /// Number of times the operation was polled. It never finishes before the first poll.
+    polls: u32,
+    /// The `requestId` of the request that started the operation.
     request: String,
     error: Option<(&'static str, String)>,
 }
@@ -53,7 +53,7 @@ pub(super) fn routes() -> Router<Service> {
         .layer(Extension(Operations::default()))
 }
 
-/// Access tokens are the cloud's own token, whoever asks for one.
+/// Returns the fake cloud's token as an OAuth access token, without authenticating the caller.
 async fn token(State(service): State<Service>) -> Response {
     use secrecy::ExposeSecret as _;
     let token = service.token.as_ref().map_or("fake", |token| token.expose_secret());
@@ -82,12 +82,13 @@ struct Item {
     value: String,
 }
 
-/// It accepts first, and refuses for want of machines in the operation.
+/// Handles `instances.insert`. As in Compute Engine, capacity and quota errors appear in the
+/// operation, not in the initial response.
 async fn insert(
     State(service): State<Service>,
     Extension(operations): Extension<Operations>,
     (Path((_, zone)), Query(query)): (Path<(String, String)>, Query<Parameters>),
-    (asked, headers): (Asked, HeaderMap),
+    (request_info, headers): (RequestInfo, HeaderMap),
     body: Bytes,
 ) -> Response {
     let begun = async {
@@ -99,9 +100,9 @@ async fn insert(
         let name = format!("operation-{}", insert.name);
         let before = operations.lock().unwrap_or_else(PoisonError::into_inner).get(&name).cloned();
         if let Some(before) = before.filter(|one| one.request == request && one.error.is_none()) {
-            return Ok(told(&name, &before));
+            return Ok(operation_json(&name, &before));
         }
-        if service.estate.has_sold(&insert.name) {
+        if service.cloud_state.has_launch_for(&insert.name) {
             let message = format!("The resource '{}' already exists", insert.name);
             return Err(Refused::new(StatusCode::CONFLICT, "idempotency_mismatch", message));
         }
@@ -118,7 +119,7 @@ async fn insert(
             labels: serde_json::from_str(&item("navarch-labels")).unwrap_or_default(),
             user_data: item("user-data"),
         };
-        let error = match native::order(&service, asked, &insert.name, &spec).await {
+        let error = match native::order(&service, request_info, &insert.name, &spec).await {
             Ok(_) => None,
             Err(refused) if refused.code == "insufficient_capacity" => {
                 Some(("ZONE_RESOURCE_POOL_EXHAUSTED", refused.message))
@@ -128,21 +129,22 @@ async fn insert(
             }
             Err(refused) => return Err(refused),
         };
-        let operation = Operation { asked: 0, request, error };
-        let answer = told(&name, &operation);
+        let operation = Operation { polls: 0, request, error };
+        let answer = operation_json(&name, &operation);
         operations.lock().unwrap_or_else(PoisonError::into_inner).insert(name, operation);
         Ok(answer)
     };
     answer(begun.await)
 }
 
-fn told(name: &str, operation: &Operation) -> Value {
-    let is_over = operation.asked > 0;
-    let mut told = json!({ "name": name, "status": if is_over { "DONE" } else { "RUNNING" } });
+fn operation_json(name: &str, operation: &Operation) -> Value {
+    let is_over = operation.polls > 0;
+    let mut operation_json =
+        json!({ "name": name, "status": if is_over { "DONE" } else { "RUNNING" } });
     if let Some((code, message)) = operation.error.as_ref().filter(|_| is_over) {
-        told["error"] = json!({ "errors": [{ "code": code, "message": message }] });
+        operation_json["error"] = json!({ "errors": [{ "code": code, "message": message }] });
     }
-    told
+    operation_json
 }
 
 async fn operation(
@@ -155,8 +157,8 @@ async fn operation(
         admit(&service, &headers)?;
         let mut operations = operations.lock().unwrap_or_else(PoisonError::into_inner);
         let operation = operations.get_mut(&name).ok_or_else(|| no_such(&name))?;
-        operation.asked += 1;
-        Ok(told(&name, operation))
+        operation.polls += 1;
+        Ok(operation_json(&name, operation))
     };
     answer(found())
 }
@@ -164,7 +166,7 @@ async fn operation(
 async fn list(
     State(service): State<Service>,
     Query(query): Query<Parameters>,
-    asked: Asked,
+    request_info: RequestInfo,
     headers: HeaderMap,
 ) -> Response {
     let listed = async {
@@ -172,7 +174,7 @@ async fn list(
         let filter = query.get("filter").map(String::as_str).unwrap_or_default();
         let (key, value) = filter.split_once(" = ").unwrap_or_default();
         let value = value.trim_matches('"');
-        let machines = native::list_all(&service, &asked, None).await?.into_iter();
+        let machines = native::list_all(&service, &request_info, None).await?.into_iter();
         let fits = |machine: &Machine| match key.strip_prefix("labels.") {
             Some(label) => machine
                 .labels
@@ -191,18 +193,18 @@ async fn list(
     answer(listed.await)
 }
 
-type Place = Path<(String, String, String)>;
+type InstancePath = Path<(String, String, String)>;
 
 async fn read(
     State(service): State<Service>,
-    Path((_, _, name)): Place,
-    asked: Asked,
+    Path((_, _, name)): InstancePath,
+    request_info: RequestInfo,
     headers: HeaderMap,
 ) -> Response {
     let found = async {
         admit(&service, &headers)?;
-        let machine = native::get(&service, asked, &name).await?;
-        // One that is deleted is gone without a trace.
+        let machine = native::get(&service, request_info, &name).await?;
+        // Compute Engine returns 404 for a deleted instance.
         let there = machine.state != MachineState::Terminated;
         there.then(|| instance(&machine)).ok_or_else(|| no_such(&name))
     };
@@ -211,13 +213,13 @@ async fn read(
 
 async fn delete(
     State(service): State<Service>,
-    Path((_, _, name)): Place,
-    asked: Asked,
+    Path((_, _, name)): InstancePath,
+    request_info: RequestInfo,
     headers: HeaderMap,
 ) -> Response {
     let ended = async {
         admit(&service, &headers)?;
-        match native::terminate(&service, asked, &name).await? {
+        match native::terminate(&service, request_info, &name).await? {
             Some(_) => {
                 Ok(json!({ "name": format!("operation-delete-{name}"), "status": "RUNNING" }))
             }
@@ -229,23 +231,27 @@ async fn delete(
 
 async fn reset(
     State(service): State<Service>,
-    Path((_, _, name)): Place,
-    asked: Asked,
+    Path((_, _, name)): InstancePath,
+    request_info: RequestInfo,
     headers: HeaderMap,
 ) -> Response {
     let revived = async {
         admit(&service, &headers)?;
-        let revived = service.estate.revive(&asked, &name).await.ok().flatten();
+        let revived = service.cloud_state.revive(&request_info, &name).await.ok().flatten();
         revived.ok_or_else(|| no_such(&name))?;
         Ok(json!({ "name": format!("operation-reset-{name}"), "status": "DONE" }))
     };
     answer(revived.await)
 }
 
-async fn types(State(service): State<Service>, asked: Asked, headers: HeaderMap) -> Response {
+async fn types(
+    State(service): State<Service>,
+    request_info: RequestInfo,
+    headers: HeaderMap,
+) -> Response {
     let listed = async {
         admit(&service, &headers)?;
-        let types = native::types(&service, asked, ProviderKind::Gcp).await?;
+        let types = native::types(&service, request_info, ProviderKind::Gcp).await?;
         let types: Vec<_> = types.iter().filter(|one| one.available).map(offer).collect();
         Ok(json!({ "items": { "zones/us-central1-a": { "machineTypes": types } } }))
     };

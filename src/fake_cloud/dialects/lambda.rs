@@ -1,4 +1,4 @@
-//! Lambda Cloud. Source of every name: the API's description, version 1.10.
+//! Emulates the Lambda Cloud API. All names come from the API specification, version 1.10.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::native::{self, Refused};
-use crate::{http::Service, inner::Asked};
+use crate::{http::Service, inner::RequestInfo};
 
 pub(super) fn routes() -> Router<Service> {
     Router::new()
@@ -60,10 +60,11 @@ struct Chosen {
     instance_ids: Vec<String>,
 }
 
-/// It has no idempotency keys: each call that is carried out makes a machine, also under a name that there is already.
+/// Launches a machine. Lambda has no idempotency keys, so every successful call creates a machine,
+/// even with a duplicate name.
 async fn launch(
     State(service): State<Service>,
-    asked: Asked,
+    request_info: RequestInfo,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
@@ -86,17 +87,21 @@ async fn launch(
         let base = if spec.name.is_empty() { "unnamed" } else { &spec.name };
         let mut keys = (1..)
             .map(|number| if number == 1 { base.to_owned() } else { format!("{base}#{number}") });
-        let key = keys.find(|key| !service.estate.has_sold(key)).unwrap_or_default();
-        let machine = native::order(&service, asked, &key, &spec).await?;
+        let key = keys.find(|key| !service.cloud_state.has_launch_for(key)).unwrap_or_default();
+        let machine = native::order(&service, request_info, &key, &spec).await?;
         Ok(json!({ "instance_ids": [id(&machine)] }))
     };
     answer(launched.await)
 }
 
-async fn list(State(service): State<Service>, asked: Asked, headers: HeaderMap) -> Response {
+async fn list(
+    State(service): State<Service>,
+    request_info: RequestInfo,
+    headers: HeaderMap,
+) -> Response {
     let listed = async {
         admit(&service, &headers)?;
-        let machines = native::list_all(&service, &asked, None).await?;
+        let machines = native::list_all(&service, &request_info, None).await?;
         let there = machines.iter().filter(|one| one.state != MachineState::Terminated);
         Ok(Value::from(there.map(instance).collect::<Vec<_>>()))
     };
@@ -105,21 +110,21 @@ async fn list(State(service): State<Service>, asked: Asked, headers: HeaderMap) 
 
 async fn read(
     State(service): State<Service>,
-    asked: Asked,
+    request_info: RequestInfo,
     headers: HeaderMap,
     Path(wanted): Path<String>,
 ) -> Response {
     let found = async {
         admit(&service, &headers)?;
         let machine = find(&service, &wanted)?;
-        native::get(&service, asked, &machine).await.map(|machine| instance(&machine))
+        native::get(&service, request_info, &machine).await.map(|machine| instance(&machine))
     };
     answer(found.await)
 }
 
 async fn terminate(
     State(service): State<Service>,
-    asked: Asked,
+    request_info: RequestInfo,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
@@ -129,7 +134,7 @@ async fn terminate(
         let mut ended = Vec::new();
         for id in chosen.instance_ids {
             let machine = find(&service, &id)?;
-            ended.extend(native::terminate(&service, asked.clone(), &machine).await?);
+            ended.extend(native::terminate(&service, request_info.clone(), &machine).await?);
         }
         let ended: Vec<_> = ended.iter().map(instance).collect();
         Ok(json!({ "terminated_instances": ended }))
@@ -139,7 +144,7 @@ async fn terminate(
 
 async fn restart(
     State(service): State<Service>,
-    asked: Asked,
+    request_info: RequestInfo,
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
@@ -149,7 +154,7 @@ async fn restart(
         let mut restarted = Vec::new();
         for id in chosen.instance_ids {
             let machine = find(&service, &id)?;
-            let revived = service.estate.revive(&asked, &machine).await;
+            let revived = service.cloud_state.revive(&request_info, &machine).await;
             restarted.extend(revived.ok().flatten().as_ref().map(instance));
         }
         Ok(json!({ "restarted_instances": restarted }))
@@ -157,14 +162,18 @@ async fn restart(
     answer(restarted.await)
 }
 
-async fn types(State(service): State<Service>, asked: Asked, headers: HeaderMap) -> Response {
-    let told = async {
+async fn types(
+    State(service): State<Service>,
+    request_info: RequestInfo,
+    headers: HeaderMap,
+) -> Response {
+    let listed = async {
         admit(&service, &headers)?;
-        let types = native::types(&service, asked, ProviderKind::Lambda).await?;
+        let types = native::types(&service, request_info, ProviderKind::Lambda).await?;
         let offers = types.iter().map(|one| (one.name.clone(), offer(one)));
         Ok(json!(offers.collect::<BTreeMap<_, _>>()))
     };
-    answer(told.await)
+    answer(listed.await)
 }
 
 fn admit(service: &Service, headers: &HeaderMap) -> Result<(), Refused> {
@@ -184,18 +193,18 @@ fn invalid(message: &str) -> Refused {
     Refused::new(StatusCode::BAD_REQUEST, "invalid_request", message)
 }
 
-/// Its own id of a machine: no machine can read it.
+/// Returns Lambda's ID for a machine. The machine itself cannot read this ID.
 fn id(machine: &Machine) -> String {
     hash(&machine.id)
 }
 
-fn hash(own: &str) -> String {
-    blake3::hash(own.as_bytes()).to_hex()[..32].to_owned()
+fn hash(internal_id: &str) -> String {
+    blake3::hash(internal_id.as_bytes()).to_hex()[..32].to_owned()
 }
 
-/// The machine of that id as this program knows it.
+/// Maps a Lambda ID to the fake cloud's internal machine ID.
 fn find(service: &Service, wanted: &str) -> Result<String, Refused> {
-    let found = service.estate.find(|own| hash(own) == wanted);
+    let found = service.cloud_state.find(|internal_id| hash(internal_id) == wanted);
     found.ok_or_else(|| {
         Refused::new(
             StatusCode::NOT_FOUND,
@@ -241,7 +250,7 @@ fn instance(machine: &Machine) -> Value {
         .map(|(key, value)| json!({ "key": key.replace('.', "-"), "value": value }))
         .collect();
     let can = json!({ "available": machine.state.is_live() });
-    let mut told = json!({
+    let mut body = json!({
         "id": id(machine),
         "name": machine.name,
         "status": status,
@@ -253,9 +262,9 @@ fn instance(machine: &Machine) -> Value {
         "actions": { "migrate": can, "rebuild": can, "restart": can, "cold_reboot": can, "terminate": can },
     });
     if let Some(ip) = machine.ip.as_ref().filter(|_| machine.state == MachineState::Running) {
-        told["ip"] = json!(ip);
+        body["ip"] = json!(ip);
     }
-    told
+    body
 }
 
 fn offer(one: &InstanceType) -> Value {

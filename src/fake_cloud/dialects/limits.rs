@@ -6,17 +6,17 @@ use std::{
 
 use navarch_host::{Clock, Instant};
 
-/// How many calls of an action EC2 takes at once, and a second after those. Source: "Request throttling for the Amazon EC2 API",
-/// for the actions that a provider uses.
+/// EC2's burst size and refill rate per second for the actions that the provider uses. Source:
+/// "Request throttling for the Amazon EC2 API".
 const LIMITS: [(&str, u32, u32); 3] =
     [("RunInstances", 5, 2), ("TerminateInstances", 100, 5), ("", 100, 20)];
 
-/// Token buckets, one an action.
+/// One token bucket per EC2 action.
 #[derive(Default)]
 pub(super) struct Limits(Mutex<HashMap<String, (Instant, f64)>>);
 
 impl Limits {
-    /// Takes a token of an action, if there is one.
+    /// Takes a token from the action's bucket. Returns `false` if the call is throttled.
     pub(super) fn take(&self, action: &str, clock: &Clock) -> bool {
         let limit = LIMITS.iter().find(|(name, ..)| name.is_empty() || *name == action);
         let Some((_, capacity, refill)) = limit else { return true };
@@ -27,7 +27,7 @@ impl Limits {
         let gained = now.since(*last).as_secs_f64() * f64::from(*refill);
         *tokens = (*tokens + gained).min(full);
         *last = now;
-        // Whoever waits exactly as long as the documents say is served.
+        // The small tolerance admits a caller that waits exactly the documented time.
         let is_served = *tokens > 1.0 - Duration::from_millis(1).as_secs_f64();
         if is_served {
             *tokens -= 1.0;
@@ -44,9 +44,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a provider that calls too fast would be served here, and banned there.
     #[tokio::test]
-    async fn launches_are_limited_as_documented() {
+    async fn run_instances_is_throttled_at_documented_ec2_rate() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&time));
         let limits = Limits::default();

@@ -1,11 +1,11 @@
-//! The languages of real clouds, in front of the same machines, ledger and faults. Each request becomes one of the HTTP provider
-//! protocol, and its answer is told in the cloud's own words.
+//! Emulates the APIs of real clouds on top of the same machines, audit log and faults. Each request
+//! is translated to the HTTP provider protocol, and the response is translated back.
 //!
-//! | file | what is there |
+//! | file | contents |
 //! |---|---|
-//! | `native.rs` | the protocol's requests, made from within |
-//! | `lambda.rs`, `aws.rs`, `gcp.rs` | one cloud each |
-//! | `limits.rs` | how many calls EC2 takes |
+//! | `native.rs` | in-process calls to the HTTP provider protocol handlers |
+//! | `lambda.rs`, `aws.rs`, `gcp.rs` | one cloud API each |
+//! | `limits.rs` | EC2 rate limits |
 
 mod aws;
 mod gcp;
@@ -18,7 +18,7 @@ use navarch_provider::fake::MachineIds;
 
 use super::http::Service;
 
-/// Which cloud a fake cloud speaks like.
+/// The cloud API that a fake cloud emulates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 #[non_exhaustive]
 pub enum Dialect {
@@ -34,17 +34,17 @@ pub enum Dialect {
 }
 
 impl Dialect {
-    /// What its machines are called.
+    /// Returns the format of machine IDs in this cloud.
     pub(super) fn ids(self) -> MachineIds {
         match self {
-            Self::Http => MachineIds::Own,
+            Self::Http => MachineIds::Native,
             Self::Aws => MachineIds::Ec2,
-            // A machine cannot read another id there.
+            // On these clouds, the name is the only ID that a machine can read about itself.
             Self::Lambda | Self::Gcp => MachineIds::Names,
         }
     }
 
-    /// Its paths; none beside the protocol's own.
+    /// Returns the routes of the emulated API, or `None` for the HTTP provider protocol.
     pub(super) fn routes(self) -> Option<Router<Service>> {
         match self {
             Self::Http => None,

@@ -14,19 +14,19 @@ use subtle::ConstantTimeEq as _;
 
 use crate::{
     http::{DropConnection, Service, instances},
-    inner::Asked,
+    inner::RequestInfo,
 };
 
-/// Bytes of an answer of this program's own.
+/// Maximum size of an internal response body, in bytes.
 const ANSWER_LIMIT: usize = 64 << 20;
 
-/// What the protocol refused, to be said in other words.
+/// An HTTP provider protocol error, to be translated to the emulated cloud's format.
 pub(super) struct Refused {
     pub(super) status: StatusCode,
     pub(super) code: String,
     pub(super) message: String,
     pub(super) retry_after: Option<String>,
-    /// A fault wants the connection closed instead.
+    /// Whether an injected fault requires closing the connection instead of responding.
     pub(super) drops: bool,
 }
 
@@ -36,7 +36,7 @@ impl Refused {
         Self { status, code, message, retry_after: None, drops: false }
     }
 
-    /// The answer in the cloud's words.
+    /// Builds the error response from a body in the emulated cloud's format.
     pub(super) fn answer(self, body: String, kind: &'static str) -> Response {
         let mut response = (self.status, [(header::CONTENT_TYPE, kind)], body).into_response();
         if let Some(wait) = self.retry_after.and_then(|wait| wait.parse().ok()) {
@@ -66,39 +66,45 @@ struct Page {
     next_page_token: String,
 }
 
-/// Buys a machine under `key`, or finds the one that was bought under it.
+/// Launches a machine with the idempotency key `key`, or returns the machine that already has that
+/// key.
 pub(super) async fn order(
     service: &Service,
-    mut asked: Asked,
+    mut request_info: RequestInfo,
     key: &str,
     spec: &OrderSpec,
 ) -> Result<Machine, Refused> {
-    asked.key = Some(key.to_owned());
+    request_info.key = Some(key.to_owned());
     let body = Ok(spec.request_body());
-    read(instances::order(State(service.clone()), asked, body).await).await
+    read(instances::order(State(service.clone()), request_info, body).await).await
 }
 
-pub(super) async fn get(service: &Service, asked: Asked, id: &str) -> Result<Machine, Refused> {
-    read(instances::get(State(service.clone()), asked, Path(id.to_owned())).await).await
+pub(super) async fn get(
+    service: &Service,
+    request_info: RequestInfo,
+    id: &str,
+) -> Result<Machine, Refused> {
+    read(instances::get(State(service.clone()), request_info, Path(id.to_owned())).await).await
 }
 
-/// Gives a machine back; answers it as it is then.
+/// Terminates a machine and returns its new state.
 pub(super) async fn terminate(
     service: &Service,
-    asked: Asked,
+    request_info: RequestInfo,
     id: &str,
 ) -> Result<Option<Machine>, Refused> {
-    let response = instances::terminate(State(service.clone()), asked, Path(id.to_owned())).await;
+    let response =
+        instances::terminate(State(service.clone()), request_info, Path(id.to_owned())).await;
     if response.status() == StatusCode::NO_CONTENT {
         return Ok(None);
     }
     read(response).await.map(Some)
 }
 
-/// A page of the machines that carry a label, and what the next one begins after.
+/// Returns one page of the machines with the given label, and the token for the next page.
 pub(super) async fn list(
     service: &Service,
-    asked: Asked,
+    request_info: RequestInfo,
     label: Option<(&str, &str)>,
     (after, size): (&str, usize),
 ) -> Result<(Vec<Machine>, String), Refused> {
@@ -107,21 +113,21 @@ pub(super) async fn list(
         [("page_token".to_owned(), after.to_owned()), ("page_size".to_owned(), size.to_string())];
     let query = label.into_iter().chain(page).collect();
     let page: Page =
-        read(instances::list(State(service.clone()), asked, Ok(Query(query))).await).await?;
-    // One in an odd state has no words in another language.
+        read(instances::list(State(service.clone()), request_info, Ok(Query(query))).await).await?;
+    // A machine in an unrecognized state is skipped because the emulated APIs cannot represent it.
     let machines = page.instances.into_iter().filter_map(|one| serde_json::from_value(one).ok());
     Ok((machines.collect(), page.next_page_token))
 }
 
-/// Every machine that carries a label.
+/// Returns all machines with the given label.
 pub(super) async fn list_all(
     service: &Service,
-    asked: &Asked,
+    request_info: &RequestInfo,
     label: Option<(&str, &str)>,
 ) -> Result<Vec<Machine>, Refused> {
     let (mut machines, mut after) = (Vec::new(), String::new());
     loop {
-        let (page, next) = list(service, asked.clone(), label, (&after, 1_000)).await?;
+        let (page, next) = list(service, request_info.clone(), label, (&after, 1_000)).await?;
         machines.extend(page);
         if next.is_empty() {
             return Ok(machines);
@@ -130,14 +136,14 @@ pub(super) async fn list_all(
     }
 }
 
-/// What is offered, by the names of the cloud that is played.
+/// Returns the instance types, using the emulated cloud's type names.
 pub(super) async fn types(
     service: &Service,
-    asked: Asked,
+    request_info: RequestInfo,
     kind: ProviderKind,
 ) -> Result<Vec<InstanceType>, Refused> {
     let types: Vec<InstanceType> =
-        read(instances::types(State(service.clone()), asked).await).await?;
+        read(instances::types(State(service.clone()), request_info).await).await?;
     let named = types.into_iter().filter_map(|one| {
         let name = provider_type(kind, &one.name).ok()?.to_owned();
         Some(InstanceType { name, ..one })
@@ -165,7 +171,7 @@ async fn read<T: DeserializeOwned>(response: Response<Body>) -> Result<T, Refuse
     })
 }
 
-/// Whether a call brings the cloud's token, if it has one.
+/// Returns whether the request has the cloud's bearer token, or `true` if no token is configured.
 pub(super) fn is_admitted(service: &Service, headers: &HeaderMap) -> bool {
     let Some(token) = &service.token else { return true };
     let given = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
@@ -173,7 +179,7 @@ pub(super) fn is_admitted(service: &Service, headers: &HeaderMap) -> bool {
     given.as_bytes().ct_eq(token.expose_secret().as_bytes()).into()
 }
 
-/// How long ago a machine was made, in the words of its creation time.
+/// Formats a machine's creation time as RFC 3339.
 pub(super) fn created_at(machine: &Machine) -> String {
     let at = machine.created_at_ms.unwrap_or_default();
     navarch_provider::timestamp::format_ms(at)

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::{reply, router::Service};
-use crate::{cloud_state::Kill, faults::FaultPlan, inner::Asked};
+use crate::{cloud_state::Kill, faults::FaultPlan, inner::RequestInfo};
 
-/// `PUT /v1/faults`.
+/// Handles `PUT /v1/faults`.
 pub(super) async fn set_faults(
     State(service): State<Service>,
     body: Result<Bytes, BytesRejection>,
@@ -25,24 +25,24 @@ pub(super) async fn set_faults(
         return reply::invalid(refused.to_string());
     }
     tracing::info!(seed = plan.seed, faults = ?plan.faults, "faults set");
-    service.estate.set_faults(plan.clone());
+    service.cloud_state.set_faults(plan.clone());
     Json(plan).into_response()
 }
 
-/// `GET /v1/faults`.
+/// Handles `GET /v1/faults`.
 pub(super) async fn show_faults(State(service): State<Service>) -> Response {
-    Json(service.estate.faults()).into_response()
+    Json(service.cloud_state.faults()).into_response()
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CloudFaultRequest {
-    /// None: the fault ends.
+    /// The fault to set, or `None` to clear it.
     #[serde(default)]
     kind: Option<CloudFault>,
 }
 
-/// `PUT /v1/admin/cloud-fault`.
+/// Handles `PUT /v1/admin/cloud-fault`.
 pub(super) async fn set_cloud_fault(
     State(service): State<Service>,
     body: Result<Bytes, BytesRejection>,
@@ -51,7 +51,7 @@ pub(super) async fn set_cloud_fault(
         Ok(request) => request,
         Err(message) => return reply::invalid(message),
     };
-    service.estate.lock().cloud.set_fault(request.kind);
+    service.cloud_state.lock().cloud.set_fault(request.kind);
     Json(json!({"kind": request.kind})).into_response()
 }
 
@@ -62,10 +62,10 @@ struct KillRequest {
     machine: Kill,
 }
 
-/// `POST /v1/admin/instances/{id}/kill`.
+/// Handles `POST /v1/admin/instances/{id}/kill`.
 pub(super) async fn kill(
     State(service): State<Service>,
-    mut asked: Asked,
+    mut request_info: RequestInfo,
     Path(id): Path<String>,
     body: Result<Bytes, BytesRejection>,
 ) -> Response {
@@ -73,25 +73,26 @@ pub(super) async fn kill(
         Ok(request) => request,
         Err(message) => return reply::invalid(message),
     };
-    asked.instance_id = Some(id.clone());
-    match service.estate.kill(&asked, &id, request.machine).await {
+    request_info.instance_id = Some(id.clone());
+    match service.cloud_state.kill(&request_info, &id, request.machine).await {
         Ok(Some(machine)) => Json(machine).into_response(),
         Ok(None) => reply::no_such_machine(&id),
         Err(closed) => closed.into_response(),
     }
 }
 
-/// `POST /v1/admin/instances/{id}/revive`.
+/// Handles `POST /v1/admin/instances/{id}/revive`.
 pub(super) async fn revive(
     State(service): State<Service>,
-    mut asked: Asked,
+    mut request_info: RequestInfo,
     Path(id): Path<String>,
 ) -> Response {
-    asked.instance_id = Some(id.clone());
-    match service.estate.revive(&asked, &id).await {
+    request_info.instance_id = Some(id.clone());
+    match service.cloud_state.revive(&request_info, &id).await {
         Ok(Some(machine)) if machine.state.is_live() => Json(machine).into_response(),
         Ok(Some(machine)) => {
-            let message = format!("machine {id:?} is {}; only a live one boots", machine.state);
+            let message =
+                format!("machine {id:?} is {}; only a live machine can be revived", machine.state);
             reply::error(StatusCode::CONFLICT, "not_live", message)
         }
         Ok(None) => reply::no_such_machine(&id),
@@ -99,18 +100,18 @@ pub(super) async fn revive(
     }
 }
 
-/// `GET /v1/admin/receipts`.
+/// Handles `GET /v1/admin/receipts`.
 pub(super) async fn receipts(State(service): State<Service>) -> Response {
     lines(service.receipts.all())
 }
 
-/// `GET /v1/admin/beats`.
+/// Handles `GET /v1/admin/beats`.
 pub(super) async fn beats(State(service): State<Service>) -> Response {
     let line = |(node_id, stretches)| json!({"node_id": node_id, "stretches": stretches});
     lines(service.beats.all().into_iter().map(line))
 }
 
-/// One JSON object a line.
+/// Builds a response with one JSON object per line.
 fn lines(objects: impl IntoIterator<Item = impl Serialize>) -> Response {
     let mut lines = Vec::new();
     for object in objects {
@@ -121,10 +122,10 @@ fn lines(objects: impl IntoIterator<Item = impl Serialize>) -> Response {
     ([(header::CONTENT_TYPE, "application/x-ndjson")], lines).into_response()
 }
 
-/// The content type is not looked at: nobody who tries a cloud out by hand sets it.
+/// Parses a JSON body. The content type is ignored so that manual requests need not set it.
 fn parse<T: DeserializeOwned>(body: Result<Bytes, BytesRejection>) -> Result<T, String> {
     let body = body.map_err(|rejection| rejection.to_string())?;
-    // No body is an empty object.
+    // An empty body is treated as an empty object.
     let body = if body.is_empty() { &b"{}"[..] } else { &body };
     serde_json::from_slice(body).map_err(|error| error.to_string())
 }

@@ -16,43 +16,43 @@ use navarch_provider::{
 };
 use serde_json::{Value, json};
 
-use super::{reply, router::Service, visit::Visit};
+use super::{fault_scope::FaultScope, reply, router::Service};
 use crate::{
     cloud_state::CloudState,
     faults::{FaultKind, Operation, STALE_LIMIT},
-    inner::Asked,
+    inner::RequestInfo,
 };
 
-/// Machines in a page unless `page_size` says otherwise, and at most.
+/// Default and maximum number of machines per page.
 const PAGE_DEFAULT: usize = 100;
 const PAGE_LIMIT: usize = 1_000;
 
-/// `POST /v1/instances`.
+/// Handles `POST /v1/instances`.
 pub(crate) async fn order(
     State(service): State<Service>,
-    asked: Asked,
+    request_info: RequestInfo,
     body: Result<Bytes, BytesRejection>,
 ) -> Response {
-    let visit = match Visit::begin(service, asked, Operation::Order).await {
-        Ok(visit) => visit,
+    let scope = match FaultScope::begin(service, request_info, Operation::Order).await {
+        Ok(scope) => scope,
         Err(response) => return response,
     };
     let body = match body {
         Ok(body) => body,
         Err(rejection) => {
             let response = reply::invalid(format!("the body cannot be read: {rejection}"));
-            return visit.without_effect(response).await;
+            return scope.without_effect(response).await;
         }
     };
-    let estate = visit.service.estate.clone();
-    if let Some(delay) = visit.hit.of(FaultKind::DelayedCommit) {
-        match estate.order_later(&visit.asked, &body, delay).await {
+    let cloud_state = scope.service.cloud_state.clone();
+    if let Some(delay) = scope.hit.of(FaultKind::DelayedCommit) {
+        match cloud_state.launch_later(&scope.request_info, &body, delay).await {
             Ok(true) => return reply::internal("fault: delayed_commit"),
             Ok(false) => {}
             Err(closed) => return closed.into_response(),
         }
     }
-    let response = match estate.order(&visit.asked, &body).await {
+    let response = match cloud_state.order(&scope.request_info, &body).await {
         Ok(Ok(ordered)) => {
             let status = if ordered.created { StatusCode::CREATED } else { StatusCode::OK };
             (status, Json(ordered.machine)).into_response()
@@ -60,41 +60,42 @@ pub(crate) async fn order(
         Ok(Err(refusal)) => reply::refused(&refusal),
         Err(closed) => return closed.into_response(),
     };
-    visit.end(response).await
+    scope.end(response).await
 }
 
-/// `GET /v1/instances`.
+/// Handles `GET /v1/instances`.
 pub(crate) async fn list(
     State(service): State<Service>,
-    asked: Asked,
+    request_info: RequestInfo,
     query: Result<Query<Vec<(String, String)>>, QueryRejection>,
 ) -> Response {
-    let visit = match Visit::begin(service, asked, Operation::List).await {
-        Ok(visit) => visit,
+    let scope = match FaultScope::begin(service, request_info, Operation::List).await {
+        Ok(scope) => scope,
         Err(response) => return response,
     };
     let query = query.map_err(|rejection| rejection.to_string());
     let filter = match query.and_then(|Query(query)| filter(query)) {
         Ok(filter) => filter,
-        Err(message) => return visit.without_effect(reply::invalid(message)).await,
+        Err(message) => return scope.without_effect(reply::invalid(message)).await,
     };
-    let ago = visit.hit.of(FaultKind::StaleList).unwrap_or(Duration::ZERO);
+    let ago = scope.hit.of(FaultKind::StaleList).unwrap_or(Duration::ZERO);
     let ago = ago.min(STALE_LIMIT);
-    let estate = &visit.service.estate;
-    let response = match estate.list(&visit.asked, &filter, ago).await {
+    let cloud_state = &scope.service.cloud_state;
+    let response = match cloud_state.list(&scope.request_info, &filter, ago).await {
         Ok(page) => Json(json!({
-            "instances": shown(estate, page.machines),
+            "instances": shown(cloud_state, page.machines),
             "next_page_token": page.next.unwrap_or_default(),
         }))
         .into_response(),
         Err(closed) => return closed.into_response(),
     };
-    visit.end(response).await
+    scope.end(response).await
 }
 
-/// Machines as a listing shows them; some of them in a state that the protocol does not know, where that fault says so.
-fn shown(estate: &CloudState, machines: Vec<Machine>) -> Vec<Value> {
-    let cloud = &estate.lock().cloud;
+/// Serializes machines for a listing. If the corresponding fault is active, some machines get a
+/// state that the protocol does not define.
+fn shown(cloud_state: &CloudState, machines: Vec<Machine>) -> Vec<Value> {
+    let cloud = &cloud_state.lock().cloud;
     let show = |machine: Machine| {
         let mut shown = json!(machine);
         if cloud.lists_oddly(&machine.id) {
@@ -115,7 +116,7 @@ fn filter(query: Vec<(String, String)>) -> Result<Filter, String> {
                 };
                 filter.labels.push((label.to_owned(), wanted.to_owned()));
             }
-            // An empty value is as good as none.
+            // An empty `page_size` selects the default.
             "page_size" if value.is_empty() => {}
             "page_size" => match value.parse() {
                 Ok(0) | Err(_) => {
@@ -130,37 +131,37 @@ fn filter(query: Vec<(String, String)>) -> Result<Filter, String> {
     Ok(filter)
 }
 
-/// `GET /v1/instances/{id}`.
+/// Handles `GET /v1/instances/{id}`.
 pub(crate) async fn get(
     State(service): State<Service>,
-    mut asked: Asked,
+    mut request_info: RequestInfo,
     Path(id): Path<String>,
 ) -> Response {
-    asked.instance_id = Some(id.clone());
-    let visit = match Visit::begin(service, asked, Operation::Get).await {
-        Ok(visit) => visit,
+    request_info.instance_id = Some(id.clone());
+    let scope = match FaultScope::begin(service, request_info, Operation::Get).await {
+        Ok(scope) => scope,
         Err(response) => return response,
     };
-    let response = match visit.service.estate.get(&visit.asked, &id).await {
+    let response = match scope.service.cloud_state.get(&scope.request_info, &id).await {
         Ok(Some(machine)) => Json(machine).into_response(),
         Ok(None) => reply::no_such_machine(&id),
         Err(closed) => return closed.into_response(),
     };
-    visit.end(response).await
+    scope.end(response).await
 }
 
-/// `DELETE /v1/instances/{id}`.
+/// Handles `DELETE /v1/instances/{id}`.
 pub(crate) async fn terminate(
     State(service): State<Service>,
-    mut asked: Asked,
+    mut request_info: RequestInfo,
     Path(id): Path<String>,
 ) -> Response {
-    asked.instance_id = Some(id.clone());
-    let visit = match Visit::begin(service, asked, Operation::Terminate).await {
-        Ok(visit) => visit,
+    request_info.instance_id = Some(id.clone());
+    let scope = match FaultScope::begin(service, request_info, Operation::Terminate).await {
+        Ok(scope) => scope,
         Err(response) => return response,
     };
-    let response = match visit.service.estate.terminate(&visit.asked, &id).await {
+    let response = match scope.service.cloud_state.terminate(&scope.request_info, &id).await {
         Ok(Terminated::Before(machine)) if machine.state == MachineState::Terminated => {
             StatusCode::NO_CONTENT.into_response()
         }
@@ -170,18 +171,18 @@ pub(crate) async fn terminate(
         Ok(Terminated::Unknown) => reply::no_such_machine(&id),
         Err(closed) => return closed.into_response(),
     };
-    visit.end(response).await
+    scope.end(response).await
 }
 
-/// `GET /v1/instance-types`.
-pub(crate) async fn types(State(service): State<Service>, asked: Asked) -> Response {
-    let visit = match Visit::begin(service, asked, Operation::Types).await {
-        Ok(visit) => visit,
+/// Handles `GET /v1/instance-types`.
+pub(crate) async fn types(State(service): State<Service>, request_info: RequestInfo) -> Response {
+    let scope = match FaultScope::begin(service, request_info, Operation::Types).await {
+        Ok(scope) => scope,
         Err(response) => return response,
     };
-    let response = match visit.service.estate.types(&visit.asked).await {
+    let response = match scope.service.cloud_state.types(&scope.request_info).await {
         Ok(types) => Json(types).into_response(),
         Err(closed) => return closed.into_response(),
     };
-    visit.end(response).await
+    scope.end(response).await
 }

@@ -15,13 +15,13 @@ use tokio::{
 use super::{reply, router::Service};
 use crate::audit_log::{AuditLogEntry, Line};
 
-/// Bytes sent at once.
+/// Size of a response chunk, in bytes.
 const CHUNK: usize = 64 * 1024;
 
-/// `GET /v1/ledger`: everything up to the last line that was told of when the request came. Read from the
-/// file, not from memory: a long run's ledger is larger than its cloud.
+/// Handles `GET /v1/ledger`. Streams all lines that were committed when the request arrived. They
+/// are read from the file because a long run's audit log is too large to keep in memory.
 pub(super) async fn ledger(State(service): State<Service>) -> Response {
-    let writer = service.estate.writer();
+    let writer = service.cloud_state.writer();
     let length = writer.committed();
     let file = match File::open(writer.path()).await {
         Ok(file) => BufReader::with_capacity(CHUNK, file.take(length)),
@@ -36,7 +36,8 @@ pub(super) async fn ledger(State(service): State<Service>) -> Response {
     ([(header::CONTENT_TYPE, "application/x-ndjson")], body).into_response()
 }
 
-/// The next lines as the ledger shows them, without what only a replay needs; empty at the end.
+/// Reads the next chunk of entries and strips their replay data. Returns an empty chunk at the end
+/// of the file.
 async fn next_chunk(file: &mut BufReader<Take<File>>) -> io::Result<Vec<u8>> {
     let mut chunk = Vec::with_capacity(CHUNK);
     let mut text = Vec::new();

@@ -14,19 +14,19 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tower::Service as _;
 
-use super::{reply::DropConnection, visit::Peer};
+use super::{fault_scope::Peer, reply::DropConnection};
 use crate::FakeCloudError;
 
-/// Connections at once; further ones wait to be accepted.
+/// Maximum number of concurrent connections. Further connections wait in the accept backlog.
 const CONNECTION_LIMIT: usize = 4_096;
 
-/// How long a request's head may take.
+/// Timeout for reading a request's headers.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How long requests may go on after the stop.
+/// How long in-flight requests may continue after shutdown starts.
 const DRAIN_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long to pause when connections cannot be accepted, which is mostly for want of file handles.
+/// Pause after a failed `accept`, which usually means that file descriptors are exhausted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listening socket.
@@ -36,13 +36,13 @@ pub(crate) struct Listener {
     address: SocketAddr,
 }
 
-/// A fault wants the connection closed without an answer.
+/// The error that makes the server close a connection without a response, for an injected fault.
 #[derive(Debug, thiserror::Error)]
-#[error("closed without an answer, as the fault asks")]
+#[error("connection closed without a response by an injected fault")]
 struct Dropped;
 
 impl Listener {
-    /// Listens at `address`.
+    /// Binds a listener to `address`.
     pub(crate) async fn bind(address: &str) -> Result<Self, FakeCloudError> {
         let bound = async {
             let socket = TcpListener::bind(address).await?;
@@ -55,12 +55,12 @@ impl Listener {
         })
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Serves `router` until `stop`, then lets requests end for a while.
+    /// Serves `router` until `stop` is canceled, then briefly drains in-flight requests.
     pub(crate) async fn serve(
         self,
         router: Router,
@@ -69,14 +69,14 @@ impl Listener {
         stop: CancellationToken,
     ) {
         let graceful = GracefulShutdown::new();
-        let places = Arc::new(Semaphore::new(CONNECTION_LIMIT));
+        let permits = Arc::new(Semaphore::new(CONNECTION_LIMIT));
         let cut = CancellationToken::new();
         loop {
             let accepted = tokio::select! {
                 () = stop.cancelled() => break,
-                accepted = accept(&self.socket, &places) => accepted,
+                accepted = accept(&self.socket, &permits) => accepted,
             };
-            let (stream, peer, place) = match accepted {
+            let (stream, peer, permit) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
@@ -91,10 +91,11 @@ impl Listener {
                     () = connection => {}
                     () = cut.cancelled() => {}
                 }
-                drop(place);
+                drop(permit);
             });
         }
-        // Cut what has not ended by then: a fault may be holding an answer back for minutes.
+        // Remaining connections are closed after the timeout, because a fault may delay a response
+        // for minutes.
         let _ = clock.timeout(DRAIN_LIMIT, graceful.shutdown()).await;
         cut.cancel();
     }
@@ -102,12 +103,12 @@ impl Listener {
 
 type Accepted = (TcpStream, SocketAddr, tokio::sync::OwnedSemaphorePermit);
 
-async fn accept(socket: &TcpListener, places: &Arc<Semaphore>) -> io::Result<Accepted> {
-    let place = Arc::clone(places).acquire_owned().await;
-    let place = place.map_err(io::Error::other)?;
+async fn accept(socket: &TcpListener, permits: &Arc<Semaphore>) -> io::Result<Accepted> {
+    let permit = Arc::clone(permits).acquire_owned().await;
+    let permit = permit.map_err(io::Error::other)?;
     let (stream, peer) = socket.accept().await?;
     stream.set_nodelay(true)?;
-    Ok((stream, peer, place))
+    Ok((stream, peer, permit))
 }
 
 fn serve_connection(
@@ -135,7 +136,7 @@ fn serve_connection(
     let connection = builder.serve_connection(TokioIo::new(stream), service).into_owned();
     let connection = graceful.watch(connection);
     async move {
-        // A broken connection is its client's to notice.
+        // Connection errors are only logged at debug level, because the client sees them too.
         if let Err(error) = connection.await {
             tracing::debug!(%peer, error, "connection ended");
         }

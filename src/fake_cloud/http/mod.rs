@@ -1,22 +1,22 @@
-//! The fake cloud's HTTP side.
+//! The fake cloud's HTTP server.
 //!
-//! | file | what is there |
+//! | file | contents |
 //! |---|---|
-//! | `router.rs` | paths, token, unknown paths and methods |
-//! | `visit.rs` | one protocol request: who asks, and the faults before and after it |
-//! | `instances.rs` | the protocol's handlers |
-//! | `control.rs` | faults, kills, receipts, beats |
-//! | `ledger_stream.rs` | the ledger as it is read out |
-//! | `reply.rs` | answers and error bodies |
-//! | `listener.rs` | connections: bounded in number, dropped without an answer where a fault says so |
+//! | `router.rs` | routing, authentication, and errors for unknown paths and methods |
+//! | `fault_scope.rs` | caller identification, and fault injection before and after a request |
+//! | `instances.rs` | the provider protocol's handlers |
+//! | `control.rs` | handlers for faults, kills, command receipts and heartbeat periods |
+//! | `ledger_stream.rs` | streams the audit log |
+//! | `reply.rs` | error responses |
+//! | `listener.rs` | limits connections, and drops them when a fault requires it |
 
 mod control;
+mod fault_scope;
 pub(super) mod instances;
 mod ledger_stream;
 mod listener;
 mod reply;
 mod router;
-mod visit;
 
 pub(super) use listener::Listener;
 pub(super) use reply::DropConnection;

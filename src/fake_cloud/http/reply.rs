@@ -10,11 +10,12 @@ use serde_json::json;
 
 use crate::audit_log::AuditLogClosed;
 
-/// Marks an answer that must not be sent: the connection is closed instead.
+/// A response extension that makes the listener close the connection instead of sending the
+/// response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DropConnection;
 
-/// The protocol's error body.
+/// Builds an error response in the provider protocol's format.
 pub(super) fn error(status: StatusCode, code: &str, message: impl Into<String>) -> Response {
     let body = json!({"error": {"code": code, "message": message.into()}});
     (status, Json(body)).into_response()
@@ -39,7 +40,7 @@ pub(super) fn no_capacity(message: impl Into<String>) -> Response {
 
 pub(super) fn rate_limited(wait: Duration) -> Response {
     let seconds = wait.as_secs().max(1);
-    let message = format!("too many requests; ask again in {seconds} s");
+    let message = format!("too many requests; retry in {seconds} s");
     let mut response = error(StatusCode::TOO_MANY_REQUESTS, "rate_limited", message);
     response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
     response

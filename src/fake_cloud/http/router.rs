@@ -13,27 +13,27 @@ use subtle::ConstantTimeEq;
 
 use super::{control, instances, ledger_stream, reply};
 use crate::{
-    agents::{Beats, Receipts},
+    agents::{HeartbeatLog, Receipts},
     cloud_state::CloudState,
     dialects::Dialect,
 };
 
-/// Longest request body, in bytes.
+/// Maximum size of a request body, in bytes.
 const BODY_LIMIT: usize = 256 * 1024;
 
-/// What every handler has at hand.
+/// State shared by all HTTP handlers.
 #[derive(Clone)]
 pub(crate) struct Service {
-    pub(crate) estate: Arc<CloudState>,
+    pub(crate) cloud_state: Arc<CloudState>,
     pub(crate) receipts: Arc<Receipts>,
-    pub(crate) beats: Arc<Beats>,
+    pub(crate) beats: Arc<HeartbeatLog>,
     pub(crate) token: Option<SecretString>,
     pub(crate) dialect: Dialect,
 }
 
-/// All paths of the fake cloud.
+/// Builds the router with all of the fake cloud's endpoints.
 pub(crate) fn router(service: Service) -> Router {
-    let own = Router::new()
+    let native = Router::new()
         .route("/v1/instances", get(instances::list).post(instances::order))
         .route("/v1/instances/{id}", get(instances::get).delete(instances::terminate))
         .route("/v1/instances/{id}/restart", post(control::revive))
@@ -48,16 +48,16 @@ pub(crate) fn router(service: Service) -> Router {
         .route("/v1/admin/beats", get(control::beats))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
-        .layer(middleware::from_fn_with_state(service.clone(), authorise));
-    // Another cloud has credentials of its own kind.
+        .layer(middleware::from_fn_with_state(service.clone(), authorize));
+    // Emulated cloud APIs do their own authentication, so they are merged outside the token check.
     let all = match service.dialect.routes() {
-        Some(dialect) => own.merge(dialect),
-        None => own,
+        Some(dialect) => native.merge(dialect),
+        None => native,
     };
     all.layer(DefaultBodyLimit::max(BODY_LIMIT)).with_state(service)
 }
 
-async fn authorise(State(service): State<Service>, request: Request, next: Next) -> Response {
+async fn authorize(State(service): State<Service>, request: Request, next: Next) -> Response {
     let Some(token) = &service.token else {
         return next.run(request).await;
     };
@@ -70,7 +70,7 @@ async fn authorise(State(service): State<Service>, request: Request, next: Next)
     if bool::from(presented.as_bytes().ct_eq(token.expose_secret().as_bytes())) {
         next.run(request).await
     } else {
-        let message = "this cloud needs authorization: Bearer <token>, and not this one";
+        let message = "missing or invalid token; send authorization: Bearer <token>";
         reply::error(StatusCode::UNAUTHORIZED, "unauthorized", message)
     }
 }
@@ -81,6 +81,7 @@ async fn no_such_path(request: Request) -> Response {
 }
 
 async fn no_such_method(request: Request) -> Response {
-    let message = format!("{} cannot be asked of {}", request.method(), request.uri().path());
+    let message =
+        format!("method {} is not allowed for {}", request.method(), request.uri().path());
     reply::error(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", message)
 }

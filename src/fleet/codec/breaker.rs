@@ -5,7 +5,7 @@ use navarch_proto::fleet;
 use super::record::{RecordError, known};
 use crate::{
     ids::Revision,
-    model::{Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, Opening},
+    model::{Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip},
     text::stored,
     time::{LogTime, ms_or_zero},
 };
@@ -52,7 +52,7 @@ pub(super) fn from_record(
     };
     let breaker = Breaker {
         revision: Revision(record.revision),
-        opening: record.opening.map(|opening| Opening {
+        opening: record.opening.map(|opening| BreakerTrip {
             at: LogTime::from_ms(opening.at_ms),
             reason: stored(&opening.reason, usize::MAX),
             counts: from_counts(opening.counts.unwrap_or_default()),

@@ -13,15 +13,16 @@ pub(crate) struct CheckedEnvelope {
     pub(crate) session: u64,
     pub(crate) request: Option<RequestKey>,
     pub(crate) not_after_ms: u64,
-    /// By which token the actor was admitted; empty: by none of its own.
+    /// The id of the caller's token, or empty if the caller used no individual token.
     pub(crate) token_id: String,
-    /// From where it calls; empty: not known.
+    /// The caller's address, or empty if unknown.
     pub(crate) origin: String,
     pub(crate) kind: Kind,
 }
 
 impl CheckedEnvelope {
-    /// The time that the entry brings. Between sessions time may jump, within one it is stamped.
+    /// Returns the entry's time. `OpenSession` carries a wall-clock time, so time may jump between
+    /// sessions.
     pub(crate) fn stamp_ms(&self) -> u64 {
         match &self.kind {
             Kind::OpenSession(opening) => opening.wall_clock_ms,
@@ -29,7 +30,7 @@ impl CheckedEnvelope {
         }
     }
 
-    /// The id that the journal names.
+    /// Returns the request id to record in the event log.
     pub(crate) fn request_id(&self) -> &str {
         match (&self.request, &self.kind) {
             (Some(key), _) => &key.request_id,
@@ -67,7 +68,7 @@ pub(crate) fn check_envelope(index: u64, payload: &[u8]) -> Result<CheckedEnvelo
     })
 }
 
-/// Whether this build can go on after the entry: one of another release may have raised the level above its own.
+/// Returns `false` for a `SetLevel` entry above the highest feature level that this build supports.
 fn is_known(kind: &Kind) -> bool {
     !matches!(kind, Kind::SetLevel(raise) if raise.level > HIGHEST_LEVEL)
 }
@@ -91,9 +92,8 @@ mod tests {
         check_envelope(7, payload).err()
     }
 
-    /// A replica that skipped what it does not understand would silently differ from the others.
     #[test]
-    fn what_is_not_understood_is_a_fault() {
+    fn unknown_format_unknown_kind_and_garbage_are_apply_faults() {
         assert_eq!(fault(&envelope().encode_to_vec()), None);
         let newer = Envelope { format: 2, ..envelope() };
         assert_eq!(

@@ -9,7 +9,7 @@ use navarch_proto::{
 use super::record::{RecordError, known};
 use crate::{
     ids::NodeId,
-    model::{GpuIncident, GpuRecord, NodeHistory, RememberedEvent, RuleRemark, RuleRemarkKey},
+    model::{GpuIncident, GpuRecord, NodeHistory, RememberedEvent, RuleNotice, RuleNoticeKey},
     text::{SharedTexts, stored},
     time::LogTime,
 };
@@ -79,7 +79,7 @@ pub(super) fn from_gpu_record(
     Ok((Arc::from(record.gpu.as_str()), GpuRecord::new(incidents?)))
 }
 
-pub(super) fn to_remark(key: &RuleRemarkKey, remark: &RuleRemark) -> fleet::RuleRemarkRecord {
+pub(super) fn to_remark(key: &RuleNoticeKey, remark: &RuleNotice) -> fleet::RuleRemarkRecord {
     fleet::RuleRemarkRecord {
         kind: key.kind.into(),
         rule: key.rule.to_string(),
@@ -92,10 +92,10 @@ pub(super) fn to_remark(key: &RuleRemarkKey, remark: &RuleRemark) -> fleet::Rule
 pub(super) fn from_remark(
     record: &fleet::RuleRemarkRecord,
     texts: &mut SharedTexts,
-) -> Result<(RuleRemarkKey, RuleRemark), RecordError> {
+) -> Result<(RuleNoticeKey, RuleNotice), RecordError> {
     let kind = known("kind", record.kind)?;
     let node_id: Arc<str> = Arc::from(record.node_id.as_str());
-    let key = RuleRemarkKey {
+    let key = RuleNoticeKey {
         kind,
         rule: texts.share(&record.rule),
         node_id: match kind {
@@ -106,5 +106,5 @@ pub(super) fn from_remark(
         },
     };
     let text = stored(&record.text, usize::MAX);
-    Ok((key, RuleRemark { at: LogTime::from_ms(record.at_ms), node_id, text }))
+    Ok((key, RuleNotice { at: LogTime::from_ms(record.at_ms), node_id, text }))
 }

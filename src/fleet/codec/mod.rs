@@ -1,12 +1,12 @@
-//! From bytes and to bytes: log entries and snapshots, versioned.
+//! Versioned encoding and decoding of log entries and snapshots.
 //!
-//! | file | holds |
+//! | module | contents |
 //! |---|---|
-//! | `envelope` | a log entry's payload, checked |
-//! | `record` | what a record on disk may not be |
-//! | `node`, `health`, `instance`, `pool`, `node_command`, `breaker` | each record to and from its message |
-//! | `snapshot` | the whole state as a sequence of items, and its hash |
-//! | `restore` | the state back from the items |
+//! | `envelope` | decoding and validation of a log entry's payload |
+//! | `record` | snapshot errors and record validation |
+//! | `node`, `health`, `instance`, `pool`, `node_command`, `breaker` | protobuf conversions |
+//! | `snapshot` | writing the state as a sequence of items, and the state hash |
+//! | `restore` | reading the state from a snapshot |
 
 mod breaker;
 mod envelope;

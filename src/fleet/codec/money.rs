@@ -1,4 +1,4 @@
-//! What machines cost, and what wants a person.
+//! Snapshot encoding of spending records and alerts.
 
 use std::sync::Arc;
 

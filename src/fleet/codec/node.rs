@@ -7,14 +7,14 @@ use super::record::{RecordError, known, optional_id, text_of};
 use crate::{
     ids::{InstanceId, NodeId, NodeNumber, PoolName, Revision},
     model::{
-        Drain, EarlierRequest, EarlierRequests, Health, HealthFinding, LastSeen, Liveness, Loss,
-        Node, SchedulerStatus, SchedulingState, inventory,
+        Drain, EarlierRequest, Health, HealthFinding, LastSeen, Liveness, Loss, Node,
+        RecentRequestIds, SchedulerStatus, SchedulingState, inventory,
     },
     text::{SharedTexts, stored},
     time::{LogTime, ms_or_zero},
 };
 
-/// Texts of a record were cut when they were stored.
+/// Snapshot strings need no limit, because they were truncated when first stored.
 const ANY_LENGTH: usize = usize::MAX;
 
 pub(super) fn to_record(node: &Node) -> NodeRecord {
@@ -148,7 +148,7 @@ fn to_scheduler(status: &SchedulerStatus) -> fleet::SchedulerNodeRecord {
     }
 }
 
-fn to_earlier(requests: &EarlierRequests) -> Vec<fleet::EarlierRequest> {
+fn to_earlier(requests: &RecentRequestIds) -> Vec<fleet::EarlierRequest> {
     let record = |earlier: &EarlierRequest| fleet::EarlierRequest {
         hash: earlier.hash,
         at_ms: earlier.at.as_ms(),
@@ -156,12 +156,12 @@ fn to_earlier(requests: &EarlierRequests) -> Vec<fleet::EarlierRequest> {
     requests.iter().map(record).collect()
 }
 
-fn from_earlier(records: &[fleet::EarlierRequest]) -> EarlierRequests {
+fn from_earlier(records: &[fleet::EarlierRequest]) -> RecentRequestIds {
     let earlier = |record: &fleet::EarlierRequest| EarlierRequest {
         hash: record.hash,
         at: LogTime::from_ms(record.at_ms),
     };
-    EarlierRequests::restored(records.iter().map(earlier).collect())
+    RecentRequestIds::restored(records.iter().map(earlier).collect())
 }
 
 fn to_finding(finding: &HealthFinding) -> fleet::HealthFinding {
@@ -175,7 +175,7 @@ fn to_finding(finding: &HealthFinding) -> fleet::HealthFinding {
 
 fn also(findings: &[fleet::HealthFinding]) -> Arc<[HealthFinding]> {
     match findings {
-        // Nearly all have none, and share it.
+        // Most nodes have no extra findings, and the default `Arc` does not allocate.
         [] => Arc::default(),
         findings => findings.iter().map(from_finding).collect(),
     }
@@ -219,7 +219,7 @@ fn liveness(record: &NodeRecord) -> Liveness {
     })
 }
 
-/// What stands for a utilisation that is not known.
+/// The sentinel value for unknown utilization.
 const UNKNOWN_UTILIZATION: u32 = 255;
 
 pub(super) fn to_last_seen(number: NodeNumber, seen: LastSeen) -> fleet::LastSeen {

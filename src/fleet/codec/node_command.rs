@@ -37,7 +37,7 @@ pub(super) fn from_record(
         parameters: record.parameters,
         state,
         issued_at: LogTime::from_ms(record.issued_ms),
-        // Time 0 is a time, too: the state tells whether the command ended.
+        // A finish time of 0 is valid, so the command's state decides whether it finished.
         finished_at: (!state.is_open()).then(|| LogTime::from_ms(record.finished_ms)),
         deadline: LogTime::from_ms(record.deadline_ms),
         output: stored(&record.output, usize::MAX),

@@ -7,7 +7,7 @@ use navarch_proto::fleet::{
 use super::record::RecordError;
 use crate::{
     ids::{InstanceId, PoolName, ProviderName, Revision},
-    model::{Cooldown, LaunchFailures, LaunchPlace, Pool, PoolMetrics, Told},
+    model::{Cooldown, LaunchFailures, LaunchPlace, Pool, PoolMetrics, ReportedValue},
     text::stored,
     time::{LogTime, ms_or_zero},
 };
@@ -103,14 +103,14 @@ fn from_failures(record: &LaunchFailuresRecord) -> Result<LaunchFailures, Record
 }
 
 pub(super) fn to_metrics(pool: &PoolName, metrics: &PoolMetrics) -> PoolMetricsRecord {
-    let count = |told: Option<Told<u32>>| {
-        told.map(|Told { value, at, until }| ToldCount {
+    let count = |reported: Option<ReportedValue<u32>>| {
+        reported.map(|ReportedValue { value, at, until }| ToldCount {
             value,
             at_ms: at.as_ms(),
             until_ms: until.as_ms(),
         })
     };
-    let percent = |Told { value, at, until }: Told<f64>| ToldPercent {
+    let percent = |ReportedValue { value, at, until }: ReportedValue<f64>| ToldPercent {
         value,
         at_ms: at.as_ms(),
         until_ms: until.as_ms(),
@@ -126,10 +126,10 @@ pub(super) fn to_metrics(pool: &PoolName, metrics: &PoolMetrics) -> PoolMetricsR
 pub(super) fn from_metrics(
     record: &PoolMetricsRecord,
 ) -> Result<(PoolName, PoolMetrics), RecordError> {
-    let count = |told: Option<ToldCount>| {
-        told.map(|ToldCount { value, at_ms, until_ms }| told_at(value, at_ms, until_ms))
+    let count = |reported: Option<ToldCount>| {
+        reported.map(|ToldCount { value, at_ms, until_ms }| reported_at(value, at_ms, until_ms))
     };
-    let percent = |ToldPercent { value, at_ms, until_ms }| told_at(value, at_ms, until_ms);
+    let percent = |ToldPercent { value, at_ms, until_ms }| reported_at(value, at_ms, until_ms);
     let metrics = PoolMetrics {
         pending_jobs: count(record.pending_jobs),
         queue_depth: count(record.queue_depth),
@@ -138,6 +138,6 @@ pub(super) fn from_metrics(
     Ok((PoolName::new(&record.pool)?, metrics))
 }
 
-fn told_at<T>(value: T, at_ms: u64, until_ms: u64) -> Told<T> {
-    Told { value, at: LogTime::from_ms(at_ms), until: LogTime::from_ms(until_ms) }
+fn reported_at<T>(value: T, at_ms: u64, until_ms: u64) -> ReportedValue<T> {
+    ReportedValue { value, at: LogTime::from_ms(at_ms), until: LogTime::from_ms(until_ms) }
 }

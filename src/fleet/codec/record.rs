@@ -2,63 +2,63 @@ use std::io;
 
 use crate::ids::IdError;
 
-/// Why a snapshot cannot be restored. The state that was to be replaced is untouched.
+/// The reason that a snapshot cannot be restored. The existing state is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    /// It cannot be read.
+    /// Reading the snapshot failed.
     #[error("the snapshot cannot be read: {0}")]
     Read(#[from] io::Error),
-    /// It ends before its last item.
+    /// The snapshot is truncated.
     #[error("the snapshot ends after {items} items, before its trailer; take another")]
     CutOff {
-        /// Items that were read.
+        /// The number of items read.
         items: u64,
     },
-    /// The item's length is no length.
+    /// An item's length prefix exceeds the limit.
     #[error("item {item} of the snapshot is {length} bytes long; the limit is {limit}")]
     ItemTooLong {
-        /// Its place, from 0.
+        /// The item's zero-based position.
         item: u64,
-        /// The length that stands there.
+        /// The length in the prefix.
         length: u64,
-        /// The longest that there can be.
+        /// The maximum item length.
         limit: usize,
     },
-    /// The item is no item.
+    /// An item cannot be decoded.
     #[error("item {item} of the snapshot does not decode: {message}")]
     Undecodable {
-        /// Its place, from 0.
+        /// The item's zero-based position.
         item: u64,
-        /// What the decoder says.
+        /// The decoder's error message.
         message: String,
     },
-    /// A newer build wrote it.
+    /// The snapshot format comes from a newer build.
     #[error("the snapshot has format {format}; this build knows {known}, upgrade this replica")]
     UnknownFormat {
-        /// Its format.
+        /// The snapshot's format.
         format: u32,
         /// The format that this build knows.
         known: u32,
     },
-    /// An item stands where none of its kind may.
+    /// An item is out of sequence.
     #[error("item {item} of the snapshot is out of place: {message}")]
     Misplaced {
-        /// Its place, from 0.
+        /// The item's zero-based position.
         item: u64,
-        /// What is wrong with it.
+        /// A description of the problem.
         message: String,
     },
-    /// A record holds what no record can.
+    /// A record contains an invalid value.
     #[error("item {item} of the snapshot is not valid: {message}")]
     Invalid {
-        /// Its place, from 0.
+        /// The item's zero-based position.
         item: u64,
-        /// What is wrong with it.
+        /// A description of the problem.
         message: String,
     },
 }
 
-/// A record holds what no record can.
+/// An invalid value in a snapshot record.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum RecordError {
     #[error(transparent)]
@@ -69,12 +69,12 @@ pub(super) enum RecordError {
     Other(String),
 }
 
-/// An enum's value that this build knows.
+/// Decodes an enum value, failing if this build does not know it.
 pub(super) fn known<T: TryFrom<i32>>(field: &'static str, value: i32) -> Result<T, RecordError> {
     T::try_from(value).map_err(|_| RecordError::UnknownValue { field, value })
 }
 
-/// An id that may be absent, which is the empty text.
+/// Parses an optional id. An empty string means `None`.
 pub(super) fn optional_id<T>(
     text: &str,
     make: impl FnOnce(&str) -> Result<T, IdError>,
@@ -82,7 +82,7 @@ pub(super) fn optional_id<T>(
     if text.is_empty() { Ok(None) } else { Ok(Some(make(text)?)) }
 }
 
-/// The text of an id that may be absent.
+/// Encodes an optional id. `None` becomes an empty string.
 pub(super) fn text_of<T: ToString>(id: Option<&T>) -> String {
     id.map(ToString::to_string).unwrap_or_default()
 }

@@ -16,26 +16,26 @@ use super::{
     token,
 };
 use crate::{
+    idempotency_table::{RequestId, StoredOutcome},
     ids::SessionId,
     level::{HIGHEST_LEVEL, LOWEST_LEVEL},
     limits::MAX_SNAPSHOT_ITEM_BYTES,
     model::Adoption,
-    request_table::{Remembered, RequestId},
     settings::effective,
     state::{FleetState, Session},
     time::LogTime,
 };
 
-/// Counters go on from a snapshot's by one at a time; a larger one is damage, and could run over.
+/// The largest valid counter in a snapshot. A larger value indicates corruption and could overflow.
 const MAX_COUNT: u64 = u64::MAX >> 1;
 
 impl FleetState {
-    /// Reads what [`FleetState::write_snapshot`] wrote, up to and with its last item. Small reads: hand in a
-    /// buffered reader.
+    /// Reads the output of [`FleetState::write_snapshot`], through its trailer. The reads are
+    /// small, so pass a buffered reader.
     ///
     /// # Errors
     ///
-    /// The reader's, and whatever is no snapshot that this build understands.
+    /// Fails on an I/O error, or if the data is not a snapshot that this build understands.
     pub fn read_snapshot(reader: &mut dyn Read) -> Result<Self, SnapshotError> {
         let mut items = ItemReader { reader, buffer: Vec::new(), items: 0 };
         let (mut state, next_event_index) = match items.next()? {
@@ -51,7 +51,7 @@ impl FleetState {
             }
             rank = kind;
             if let Item::Trailer(trailer) = &item {
-                if trailer.items != items.place() {
+                if trailer.items != items.position() {
                     return Err(items.misplaced("the trailer counts another number of items"));
                 }
                 if state.journal.next_index() != next_event_index {
@@ -77,26 +77,26 @@ impl FleetState {
             Item::Node(record) => self.restore_node(&record)?,
             Item::LastSeen(record) => {
                 let (number, seen) = node::from_last_seen(record);
-                self.nodes.see(number, seen, self.level);
+                self.nodes.record_heartbeat(number, seen, self.level);
             }
             Item::Instance(record) => {
                 let record = instance::from_record(record, &mut self.texts)?;
-                absent(&record.id, self.instances.get(record.id.as_str()).is_none())?;
+                check_unique(&record.id, self.instances.get(record.id.as_str()).is_none())?;
                 self.instances.insert(record);
             }
             Item::Pool(record) => {
                 let record = pool::from_record(&record)?;
-                absent(&record.name, !self.pools.contains_key(record.name.as_str()))?;
+                check_unique(&record.name, !self.pools.contains_key(record.name.as_str()))?;
                 self.pools.insert(record.name.clone(), Arc::new(record));
             }
             Item::PoolMetrics(record) => {
                 let (name, metrics) = pool::from_metrics(&record)?;
-                absent(&name, !self.pool_metrics.contains_key(name.as_str()))?;
+                check_unique(&name, !self.pool_metrics.contains_key(name.as_str()))?;
                 self.pool_metrics.insert(name, metrics);
             }
             Item::Command(record) => {
                 let record = node_command::from_record(record, &mut self.texts)?;
-                absent(&record.id, self.commands.get(record.id.as_str()).is_none())?;
+                check_unique(&record.id, self.commands.get(record.id.as_str()).is_none())?;
                 self.commands.insert(record);
             }
             Item::Backoff(record) => {
@@ -113,7 +113,7 @@ impl FleetState {
             Item::GpuRecord(record) => self.restore_gpu_record(&record)?,
             Item::Breaker(record) => {
                 let (key, record) = breaker::from_record(record)?;
-                absent(&key, !self.breakers.contains_key(&key))?;
+                check_unique(&key, !self.breakers.contains_key(&key))?;
                 self.breakers.insert(key, Arc::new(record));
             }
             Item::Spending(record) => self.restore_spending(&record)?,
@@ -139,11 +139,11 @@ impl FleetState {
         record: &navarch_proto::fleet::NodeRecord,
     ) -> Result<(), RecordError> {
         let node = node::from_record(record, &mut self.texts)?;
-        absent(&node.id, self.nodes.get(node.id.as_str()).is_none())?;
-        absent(&node.number, self.nodes.by_number(node.number).is_none())?;
+        check_unique(&node.id, self.nodes.get(node.id.as_str()).is_none())?;
+        check_unique(&node.number, self.nodes.by_number(node.number).is_none())?;
         let next = self.nodes.next_number();
         if node.number.0 >= next {
-            // It would be given to another node as well, and one would beat for both.
+            // The number would later be reused, and one node's heartbeats would count for two.
             return Err(RecordError::Other(format!(
                 "node {} has number {}, and the header says that {next} is the next",
                 node.id, node.number
@@ -153,7 +153,7 @@ impl FleetState {
         Ok(())
     }
 
-    /// Nodes come before their histories.
+    /// Restores a node's health history. The node must already be restored.
     fn restore_history(
         &mut self,
         record: &navarch_proto::fleet::NodeHistory,
@@ -164,7 +164,7 @@ impl FleetState {
                 "the history of node {node}, which is unknown"
             )));
         }
-        absent(&node, self.histories.get(node.as_str()).is_none())?;
+        check_unique(&node, self.histories.get(node.as_str()).is_none())?;
         self.histories.put(node, history);
         Ok(())
     }
@@ -174,7 +174,7 @@ impl FleetState {
         record: &navarch_proto::fleet::TokenRecord,
     ) -> Result<(), RecordError> {
         let token = token::from_record(record, &mut self.texts)?;
-        absent(&token.name, !self.tokens.contains_key(&token.id))?;
+        check_unique(&token.name, !self.tokens.contains_key(&token.id))?;
         self.tokens.insert(Arc::clone(&token.id), Arc::new(token));
         Ok(())
     }
@@ -184,7 +184,7 @@ impl FleetState {
         record: &navarch_proto::fleet::GpuRecord,
     ) -> Result<(), RecordError> {
         let (gpu, record) = health::from_gpu_record(record)?;
-        absent(&gpu, self.gpu_records.get(&gpu).is_none())?;
+        check_unique(&gpu, self.gpu_records.get(&gpu).is_none())?;
         self.gpu_records.put(gpu, record);
         Ok(())
     }
@@ -203,11 +203,11 @@ impl FleetState {
         };
         let at = LogTime::from_ms(record.at_ms);
         let outcome = Arc::from(&*record.outcome);
-        self.requests.insert(id, Remembered { payload_hash, at, outcome });
+        self.requests.insert(id, StoredOutcome { payload_hash, at, outcome });
         Ok(())
     }
 
-    /// Events come last, in order; the header says which index follows them.
+    /// Restores an event. Events come last in a snapshot, with consecutive indexes.
     fn restore_event(&mut self, event: FleetEvent) -> Result<(), RecordError> {
         if event.index > MAX_COUNT {
             let index = event.index;
@@ -227,7 +227,8 @@ impl FleetState {
         Ok(())
     }
 
-    /// What people did comes before the journal, which has the rest of it.
+    /// Restores an audit event older than the event log. Newer audit events are rebuilt from the
+    /// event log.
     fn restore_audited(&mut self, event: FleetEvent) -> Result<(), RecordError> {
         let index = event.index;
         if self.audit.last_index().is_some_and(|last| last >= index) || index > MAX_COUNT {
@@ -291,12 +292,12 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
     Ok(state)
 }
 
-/// That a record does not come twice.
-fn absent(id: &impl std::fmt::Display, is_absent: bool) -> Result<(), RecordError> {
+/// Returns a duplicate-record error unless `is_absent` is true.
+fn check_unique(id: &impl std::fmt::Display, is_absent: bool) -> Result<(), RecordError> {
     if is_absent { Ok(()) } else { Err(RecordError::Other(format!("{id} comes twice"))) }
 }
 
-/// The order of the kinds.
+/// Returns the position of an item's kind in the snapshot's sort order.
 fn rank_of(item: &Item) -> u8 {
     match item {
         Item::Header(_) => 0,
@@ -351,12 +352,12 @@ impl ItemReader<'_> {
             .item;
         self.items += 1;
         item.ok_or_else(|| SnapshotError::Undecodable {
-            item: self.place(),
+            item: self.position(),
             message: "its kind is not known to this build; upgrade this replica".to_owned(),
         })
     }
 
-    /// A length is a variable-length integer of at most ten bytes.
+    /// Reads a length prefix, which is a varint of at most ten bytes.
     fn length(&mut self) -> Result<u64, SnapshotError> {
         let mut length = 0_u64;
         for shift in (0..64).step_by(7) {
@@ -379,16 +380,16 @@ impl ItemReader<'_> {
         }
     }
 
-    /// The place of the item read last, from 0.
-    fn place(&self) -> u64 {
+    /// Returns the zero-based position of the last item read.
+    fn position(&self) -> u64 {
         self.items.saturating_sub(1)
     }
 
     fn misplaced(&self, message: &str) -> SnapshotError {
-        SnapshotError::Misplaced { item: self.place(), message: message.to_owned() }
+        SnapshotError::Misplaced { item: self.position(), message: message.to_owned() }
     }
 
     fn invalid(&self, error: &RecordError) -> SnapshotError {
-        SnapshotError::Invalid { item: self.place(), message: error.to_string() }
+        SnapshotError::Invalid { item: self.position(), message: error.to_string() }
     }
 }

@@ -6,21 +6,21 @@ use prost::Message as _;
 use super::{breaker, health, instance, money, node, node_command, pool, token};
 use crate::state::FleetState;
 
-/// The newest snapshot format that this build writes and reads: that of a group above level 0.
+/// The newest snapshot format that this build reads and writes. Groups above level 0 use it.
 pub const SNAPSHOT_FORMAT: u32 = 3;
-/// The format of a restored fleet at level 0: it has the label of the machines and adopt mode.
+/// The format of a restored fleet at level 0. It adds the machine label and adopt mode.
 const RESTORED_FORMAT: u32 = 2;
-/// The format of a fleet at level 0 that was never restored. A reader of an older format would drop what a newer one
-/// adds, so each state is written in the oldest format that holds all of it.
+/// The format of a never-restored fleet at level 0. Older readers would drop newer fields, so each
+/// state uses the oldest format that can represent it.
 const PLAIN_FORMAT: u32 = 1;
 
 impl FleetState {
-    /// Writes the whole state as length-delimited `SnapshotItem`s, ordered by kind and key: equal states are
-    /// equal bytes. Small writes: hand in a buffered writer.
+    /// Writes the whole state as length-delimited `SnapshotItem`s, sorted by kind and key, so equal
+    /// states produce equal bytes. The writes are small, so pass a buffered writer.
     ///
     /// # Errors
     ///
-    /// The writer's.
+    /// Returns the writer's I/O error.
     pub fn write_snapshot(&self, writer: &mut dyn Write) -> io::Result<()> {
         let mut items = ItemWriter { writer, buffer: Vec::new(), items: 0 };
         items.write(Item::Header(self.header()))?;
@@ -66,9 +66,9 @@ impl FleetState {
         for record in self.tokens.values() {
             items.write(Item::Token(token::to_record(record)))?;
         }
-        self.write_money(&mut items)?;
-        for (id, remembered) in self.requests.iter() {
-            items.write(Item::Request(remembered.to_record(id)))?;
+        self.write_spending_and_alerts(&mut items)?;
+        for (id, stored) in self.requests.iter() {
+            items.write(Item::Request(stored.to_record(id)))?;
         }
         for event in self.audit.before(self.journal.first_index()) {
             items.write(Item::Audited((**event).clone()))?;
@@ -80,7 +80,7 @@ impl FleetState {
         items.write(Item::Trailer(trailer))
     }
 
-    fn write_money(&self, items: &mut ItemWriter<'_>) -> io::Result<()> {
+    fn write_spending_and_alerts(&self, items: &mut ItemWriter<'_>) -> io::Result<()> {
         for (key, nano_dollars) in &self.spending {
             items.write(Item::Spending(money::to_spending(key, *nano_dollars)))?;
         }
@@ -90,10 +90,11 @@ impl FleetState {
         Ok(())
     }
 
-    /// BLAKE3 of the snapshot: equal on replicas that applied the same entries. Goes through everything.
+    /// Returns the BLAKE3 hash of the snapshot, which is equal on replicas that applied the same
+    /// entries. This scans the whole state.
     pub fn hash(&self) -> [u8; 32] {
         let mut hasher = HashWriter(blake3::Hasher::new());
-        // A hasher takes whatever it is given.
+        // Writing to a hasher cannot fail.
         let written = self.write_snapshot(&mut hasher);
         debug_assert!(written.is_ok());
         *hasher.0.finalize().as_bytes()
@@ -150,7 +151,7 @@ impl ItemWriter<'_> {
     }
 }
 
-/// The hasher as a writer.
+/// Adapts the hasher to `Write`.
 struct HashWriter(blake3::Hasher);
 
 impl Write for HashWriter {

@@ -1,14 +1,15 @@
-//! Writes a log as a fleet of this build makes it, so that later builds can be held to what it came to:
-//! `cargo run -p navarch-fleet --example record_log -- FOLDER`.
+//! Records a reference log with this build, so that later builds can be checked against its state
+//! hashes: `cargo run -p navarch-fleet --example record_log -- FOLDER`.
 //!
-//! | file in FOLDER | holds |
+//! | file in FOLDER | contents |
 //! |---|---|
-//! | `log.zst` | the entries 1, 2, 3, ... as replicas have them in their logs, each with its length before it |
-//! | `hashes.txt` | the hash of the state after each hundredth entry |
-//! | `events.txt` | every kind of event that the journal may have |
+//! | `log.zst` | length-prefixed log entries 1, 2, 3, ..., as replicas store them |
+//! | `hashes.txt` | the state hash after every 100th entry |
+//! | `events.txt` | all event kinds |
 //!
-//! Entries are drawn as the property tests draw theirs (`fleet_test/steps.rs`), always the same ones, at level 1. Of those that are
-//! refused only a few are kept; each kind of proposal is accepted at least once.
+//! Entries come from the property tests' generator (`fleet_test/steps.rs`), with a fixed seed, at
+//! level 1. Only a sample of rejected entries is kept. Each kind of proposal is accepted at least
+//! once.
 
 #![allow(
     clippy::unwrap_used,
@@ -32,7 +33,7 @@ mod verdict_steps;
 
 use std::{collections::BTreeMap, env, fs, path::PathBuf};
 
-// The files above are the crate's own elsewhere, and name these as such.
+// The modules above normally live inside the crate, and import these names through `crate::`.
 use navarch_fleet::{
     Applied, BreakerKey, BreakerScope, ENVELOPE_FORMAT, EventKind, FleetState, INSTANCE_LABEL,
 };
@@ -58,11 +59,11 @@ use crate::harness::{
     register, spec, verdict,
 };
 
-/// Entries of a log.
+/// The number of entries to record.
 const ENTRIES: usize = 8_000;
-/// A hash is kept after so many.
+/// The interval between recorded state hashes, in entries.
 const HASHED: u64 = 100;
-/// Of so many refused entries one is kept.
+/// One in this many rejected entries is kept.
 const REFUSALS: usize = 12;
 
 fn main() {
@@ -80,7 +81,7 @@ fn main() {
             log.keep(fleet, &envelope, &applied);
         }
     }
-    // Last, because a group that stands down refuses most proposals.
+    // This entry comes last, because a superseded group rejects most proposals.
     log.accept(Kind::StandDown(StandDown {
         restored_ms: log.fleet.now_ms + 1,
         machine: "m".to_owned(),
@@ -92,7 +93,7 @@ fn is_accepted(applied: &Applied) -> bool {
     matches!(applied.outcome.result, Some(OutcomeResult::Accepted(_)))
 }
 
-/// The entries so far, and what they came to.
+/// The recorded entries and the resulting state.
 struct Log {
     fleet: Fleet,
     entries: Vec<u8>,
@@ -102,7 +103,7 @@ struct Log {
 }
 
 impl Log {
-    /// With [`beginning`] and [`spares`].
+    /// Creates a log that starts with the entries of [`beginning`] and [`spares`].
     fn new() -> Self {
         let accepted = kinds().map(|kind| (kind, 0)).collect();
         let (entries, hashes) = (Vec::new(), String::new());
@@ -151,7 +152,8 @@ impl Log {
     }
 }
 
-/// What chance hardly ever leads to: a machine is given up on with its GPUs, and its pool and provider go with it.
+/// Returns a sequence that random steps rarely produce: a machine fails, its GPUs are quarantined,
+/// and its pool and provider are removed.
 fn beginning() -> Vec<Kind> {
     let mut with_old = spec();
     with_old.providers.push(provider_spec("old"));
@@ -196,7 +198,7 @@ fn beginning() -> Vec<Kind> {
     ]
 }
 
-/// The level rises. Then a pool shrinks, keeps a node as a spare, and needs that node again.
+/// Returns proposals that raise the level, shrink a pool, reserve a spare and then activate it.
 fn spares() -> Vec<Kind> {
     let mut with_spare = spec();
     with_spare.pools = vec![PoolSpec { spares: 1, ..pool_spec("a", 1, 3) }];
@@ -204,7 +206,7 @@ fn spares() -> Vec<Kind> {
     let scale = |target| Kind::ScalePool(ScalePool { pool: pool(), target, ..Default::default() });
     let mut kinds = vec![Kind::SetLevel(SetLevel { level: 1 }), apply_spec(with_spare), scale(2)];
     for (instance, node) in [("s0", "m0"), ("s1", "m1")] {
-        // The usual GPUs are in quarantine by now.
+        // The default test GPUs are already quarantined at this point.
         let request = RegisterNodeRequest { gpus: Vec::new(), ..node_request(node, &[]) };
         kinds.extend([order(instance, "a"), purchase(instance, node), register(request, "")]);
     }
@@ -217,7 +219,7 @@ fn spares() -> Vec<Kind> {
     kinds
 }
 
-/// The kinds of proposals that there are.
+/// Returns the names of all proposal kinds.
 fn kinds() -> impl Iterator<Item = String> {
     let files = FileDescriptorSet::decode(DESCRIPTORS).unwrap().file;
     let mut messages = files.into_iter().flat_map(|file| file.message_type);

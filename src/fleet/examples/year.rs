@@ -1,7 +1,8 @@
-//! What a year of replacements leaves behind: `cargo run --release -p navarch-fleet --example year -- 10000`.
+//! Measures state growth over a year of replacements: `cargo run --release -p navarch-fleet
+//! --example year -- 10000`.
 //!
-//! A pool has as many machines as given. Each week a tenth of them is given back, and others are bought in their place.
-//! Each line tells what the state machine has then, how long a snapshot of it is, and how much memory the program takes.
+//! The argument is the pool size. Each week, a tenth of the machines is replaced. Each output line
+//! shows the record counts, the snapshot size and the process's memory use.
 
 #![allow(
     clippy::unwrap_used,
@@ -38,28 +39,28 @@ fn main() {
     fleet.accept(apply_spec(FleetSpec { providers, pools, ..FleetSpec::default() }));
     let mut living: std::collections::VecDeque<u64> = (0..u64::from(machines)).collect();
     for &number in &living {
-        buy(&mut fleet, number);
+        launch(&mut fleet, number);
     }
     println!("week  nodes  instances  entries    snapshot  memory");
-    tell(0, &fleet);
+    print_row(0, &fleet);
     for week in 1..=WEEKS {
         for _ in 0..machines / 10 {
             let number = living.pop_front().unwrap();
-            give_back(&mut fleet, number);
+            terminate(&mut fleet, number);
             let next = number + u64::from(machines);
-            buy(&mut fleet, next);
+            launch(&mut fleet, next);
             living.push_back(next);
         }
-        // Records of what is gone are kept for a day.
+        // Terminated records are retained for a day.
         fleet.advance(7 * DAY_MS);
         while fleet.accept(Kind::DropExpired(DropExpired {})).count > 0 {}
         if week % 13 == 0 {
-            tell(week, &fleet);
+            print_row(week, &fleet);
         }
     }
 }
 
-fn buy(fleet: &mut Fleet, number: u64) {
+fn launch(fleet: &mut Fleet, number: u64) {
     let (instance, machine) = (format!("i-{number}"), format!("machine-{number}"));
     fleet.accept(order(&instance, "a"));
     fleet.accept(purchase(&instance, &machine));
@@ -70,7 +71,7 @@ fn buy(fleet: &mut Fleet, number: u64) {
     fleet.accept(register(request, ""));
 }
 
-fn give_back(fleet: &mut Fleet, number: u64) {
+fn terminate(fleet: &mut Fleet, number: u64) {
     let instance_id = format!("i-{number}");
     let end =
         TerminateInstance { instance_id: instance_id.clone(), ..TerminateInstance::default() };
@@ -78,7 +79,7 @@ fn give_back(fleet: &mut Fleet, number: u64) {
     fleet.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
 }
 
-fn tell(week: usize, fleet: &Fleet) {
+fn print_row(week: usize, fleet: &Fleet) {
     let mut snapshot = Vec::new();
     fleet.state.write_snapshot(&mut snapshot).unwrap();
     let (nodes, instances) = (fleet.state.node_count(), fleet.state.instances().count());
@@ -92,7 +93,7 @@ fn tell(week: usize, fleet: &Fleet) {
     );
 }
 
-/// Memory of this program that is in use, as Linux tells it.
+/// Returns the resident memory of this process in KiB, from `/proc`.
 fn resident_kib() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).unwrap();

@@ -1,4 +1,5 @@
-//! Machines that may already have work when they get a record: adopted by an operator, or found after a restore.
+//! Machines that may already have work when they get a record: adopted by an operator, or found
+//! after a restore.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -12,11 +13,11 @@ use super::{
     harness::{
         Fleet, apply_spec, order, pool_spec, provider_spec, purchase, register_plain, verdict,
     },
-    instances::{fail, give_up, running, state_of},
+    instances::{fail, fail_for_node, running, state_of},
 };
 use crate::{FleetState, InstanceState, LogTime, required_level};
 
-/// Pool `a` at `level`, with `target` and the running machines `m0`, `m1`, ...
+/// Builds a fleet at `level` whose pool `a` has `target` and the running machines `m0`, `m1`, ...
 fn fleet_of(level: u32, pool: PoolSpec, (target, machines): (u32, u32)) -> Fleet {
     let mut fleet = Fleet::configured();
     for level in 1..=level {
@@ -55,7 +56,7 @@ fn adopt(provider_ref: &str) -> Kind {
     Kind::AdoptMachine(machine(provider_ref))
 }
 
-/// Asserts that the check and the log both refuse the adoption, and that the pool stays as it was.
+/// Asserts that both the pre-check and apply reject the adoption, and that the pool is unchanged.
 fn assert_refused(fleet: &mut Fleet, proposal: AdoptMachine, part: &str) {
     let pool = |fleet: &Fleet| (fleet.state.pool("a").cloned(), fleet.state.instances().count());
     let before = pool(fleet);
@@ -67,7 +68,7 @@ fn assert_refused(fleet: &mut Fleet, proposal: AdoptMachine, part: &str) {
 
 #[test]
 fn adoption_creates_no_surplus_and_no_new_vacancy() {
-    // Spares, target, machines, and the target afterwards.
+    // The columns are spares, target, machines, and the expected target after adoption.
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
     for row @ (spares, target, machines, expected) in table {
@@ -163,7 +164,7 @@ fn machine_that_its_pool_would_replace_is_refused() {
 #[test]
 fn machine_with_a_quarantined_gpu_is_refused() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (1, 1));
-    give_up(&mut fleet, "i0", FailureKind::NodeUnhealthy);
+    fail_for_node(&mut fleet, "i0", FailureKind::NodeUnhealthy);
     fleet.accept(super::instances::terminate("i0"));
     fleet.accept(super::instances::gone("i0"));
     fleet.accept(register_plain("own"));

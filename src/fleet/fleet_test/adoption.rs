@@ -1,4 +1,4 @@
-//! A fleet restored from a snapshot: what it refuses, what it takes up, and how that ends.
+//! Tests of adopt mode, which a fleet enters after a restore from a snapshot.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use navarch_proto::fleet::{
 
 use super::{
     harness::{Fleet, node_request, order, purchase, register, register_plain},
-    instances::{give_up, running},
+    instances::{fail_for_node, running},
 };
 use crate::{FleetState, InstanceState};
 
@@ -53,7 +53,8 @@ fn state_of(fleet: &Fleet, id: &str) -> InstanceState {
     fleet.state.instance(id).unwrap().state
 }
 
-/// One running, one lost, one unanswered and one terminating instance of pool `a`.
+/// Returns a restored fleet whose pool `a` has a running, a provisioning and a terminating
+/// instance.
 fn restored() -> Fleet {
     let mut fleet = Fleet::configured();
     for id in ["i1", "i2", "i3"] {
@@ -67,8 +68,8 @@ fn restored() -> Fleet {
     fleet
 }
 
-/// Every verb that buys, gives back, gives up or scales, for [`restored`].
-fn moves(node_revision: u64) -> BTreeMap<&'static str, Kind> {
+/// Returns every proposal that launches, terminates, fails or scales, applicable to [`restored`].
+fn mutating_proposals(node_revision: u64) -> BTreeMap<&'static str, Kind> {
     let fail = FailInstance {
         instance_id: "i2".to_owned(),
         kind: FailureKind::Capacity.into(),
@@ -96,17 +97,16 @@ fn moves(node_revision: u64) -> BTreeMap<&'static str, Kind> {
     ])
 }
 
-/// Without it some controller, an old leader or a retry could buy or terminate behind the operator's back.
 #[test]
-fn what_moves_the_fleet_is_refused_until_the_mode_ends() {
+fn adopt_mode_rejects_launches_terminations_and_autoscaling() {
     let mut fleet = restored();
     let revision = fleet.state.node("m1").unwrap().revision.0;
-    for (what, kind) in moves(revision) {
+    for (what, kind) in mutating_proposals(revision) {
         let refused = fleet.rejection(kind);
         assert_eq!(refused.code(), RejectionCode::Precondition, "{what}");
         assert!(refused.message.contains("end-adoption"), "{what}: {}", refused.message);
     }
-    // Agents are heard, and people may decide.
+    // Agent reports and operator decisions are still accepted.
     fleet.accept(register_plain("m8"));
     let seen_ms = fleet.now_ms;
     fleet.accept(Kind::ClearLost(ClearLost { node_id: "m8".to_owned(), seen_ms }));
@@ -118,19 +118,18 @@ fn what_moves_the_fleet_is_refused_until_the_mode_ends() {
     }));
     fleet.accept(end());
     assert!(fleet.state.adoption().is_none());
-    for (what, kind) in moves(revision) {
+    for (what, kind) in mutating_proposals(revision) {
         let outcome = fleet.apply(kind).outcome;
-        let said = format!("{outcome:?}");
-        assert!(!said.contains("adopt mode"), "{what}: {said}");
+        let output = format!("{outcome:?}");
+        assert!(!output.contains("adopt mode"), "{what}: {output}");
     }
     fleet.check_indexes();
 }
 
-/// Without it the machines of the time since the snapshot would belong to nobody, and cost money for ever.
 #[test]
-fn unknown_machines_become_records_once() {
+fn adopting_an_unknown_machine_is_idempotent() {
     let mut fleet = restored();
-    // Its agent was faster than the listing.
+    // The agent registers before the provider's listing arrives.
     fleet.accept(register(node_request("m7", &[("navarch.instance", "i7")]), ""));
     assert!(fleet.state.node("m7").unwrap().instance_id.is_none());
     let before = fleet.state.last_event_index();
@@ -139,13 +138,13 @@ fn unknown_machines_become_records_once() {
     }
     assert_eq!(fleet.kinds_since(before), ["instance-adopted", "node-joined", "instance-running"]);
     assert_eq!(state_of(&fleet, "i7"), InstanceState::Running);
-    // The order that the snapshot knows was answered after it.
+    // This launch request was pending in the snapshot and succeeded afterwards.
     fleet.accept(adopt("i2", "a", "m2"));
     assert_eq!(state_of(&fleet, "i2"), InstanceState::PendingRegistration);
     fleet.accept(register_plain("m2"));
     assert_eq!(state_of(&fleet, "i2"), InstanceState::Running);
     assert_eq!(fleet.state.adoption().unwrap().adopted, 2);
-    // Above the maximum of 2, too: the machines are there.
+    // Adoption may exceed `max_nodes` (2), because the machines already exist.
     for id in ["i10", "i11"] {
         fleet.accept(adopt(id, "b", &format!("m-{id}")));
     }
@@ -153,25 +152,31 @@ fn unknown_machines_become_records_once() {
     fleet.check_indexes();
 }
 
-/// Without it an adopted machine would be given up for a GPU, which is a decision nobody has looked at.
 #[test]
-fn a_gpu_that_was_given_up_on_is_no_reason_while_the_fleet_stands_still() {
+fn quarantined_gpu_does_not_fail_an_instance_in_adopt_mode() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "m1");
-    give_up(&mut fleet, "i1", FailureKind::NodeUnhealthy);
+    fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
     fleet.accept(begin());
     fleet.accept(adopt("i7", "a", "m7"));
     fleet.accept(register_plain("m7"));
     assert_eq!(state_of(&fleet, "i7"), InstanceState::Running);
 }
 
-/// Without it a listing that contradicts the records would overwrite them.
 #[test]
-fn what_contradicts_the_records_is_refused() {
+fn adoption_that_conflicts_with_records_is_rejected() {
     let mut fleet = restored();
     let table = [
-        ("another machine of the order", adopt("i1", "a", "m9"), RejectionCode::Precondition),
-        ("another order of the machine", adopt("i9", "a", "m1"), RejectionCode::AlreadyExists),
+        (
+            "instance already has another machine",
+            adopt("i1", "a", "m9"),
+            RejectionCode::Precondition,
+        ),
+        (
+            "machine already has another instance",
+            adopt("i9", "a", "m1"),
+            RejectionCode::AlreadyExists,
+        ),
         ("an unknown pool", adopt("i9", "zzz", "m9"), RejectionCode::NotFound),
         ("no reference", adopt("i9", "a", ""), RejectionCode::Invalid),
         (
@@ -199,9 +204,8 @@ fn what_contradicts_the_records_is_refused() {
     assert_eq!(usual.reject(end()), RejectionCode::Precondition);
 }
 
-/// Without it machines that became records an hour ago would be given up in the moment that the mode ends.
 #[test]
-fn a_registration_is_waited_for_anew_when_the_mode_ends() {
+fn registration_timeout_restarts_when_adopt_mode_ends() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
     fleet.advance(3_600_000);
@@ -210,9 +214,8 @@ fn a_registration_is_waited_for_anew_when_the_mode_ends() {
     assert_eq!(since.as_ms(), fleet.now_ms);
 }
 
-/// Without it an operator would end the mode without knowing what follows.
 #[test]
-fn the_forecast_names_what_is_bought_and_given_back() {
+fn forecast_lists_launches_and_terminations_after_adopt_mode() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
     let forecast = fleet.state.forecast();
@@ -232,18 +235,17 @@ fn the_forecast_names_what_is_bought_and_given_back() {
         hold_until_ms: 0,
         ..Default::default()
     }));
-    // Two of three places are taken, and one more by what is terminating: none is left.
+    // Two active instances and one terminating instance fill `max_nodes` (3).
     assert_eq!(fleet.state.forecast().pools[0].to_buy, 0);
 }
 
-/// Without it adopt mode or the machines' label would be lost with a restart, or an older build would drop them.
 #[test]
-fn mode_and_label_survive_a_snapshot_of_a_newer_format() {
+fn adopt_mode_and_cluster_id_survive_a_snapshot() {
     let mut fleet = restored();
     let format = |state: &FleetState| {
         let mut bytes = Vec::new();
         state.write_snapshot(&mut bytes).unwrap();
-        // The first item's length, its tag and length, and then the header's first field.
+        // The format number is the header's first field, after the item's length and tag bytes.
         let at = bytes.iter().position(|byte| *byte == 0x08).unwrap();
         (bytes[at + 1], FleetState::read_snapshot(&mut bytes.as_slice()).unwrap())
     };
@@ -251,7 +253,7 @@ fn mode_and_label_survive_a_snapshot_of_a_newer_format() {
     assert_eq!((number, read.hash()), (2, fleet.state.hash()));
     assert_eq!(read.adoption(), fleet.state.adoption());
     fleet.accept(end());
-    // A second restore keeps the label that the machines bear.
+    // A second restore keeps the label that is already on the machines.
     fleet.accept(Kind::BeginAdoption(BeginAdoption {
         machine_tag: "group-2".to_owned(),
         ..BeginAdoption::default()

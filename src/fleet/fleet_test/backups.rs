@@ -1,4 +1,4 @@
-//! The newest good backup, which every replica can tell.
+//! Tests of the replicated record of the newest successful backup.
 
 use navarch_proto::fleet::{RecordBackup, RejectionCode, SetLevel, proposal::Kind};
 
@@ -14,13 +14,12 @@ fn backup(taken_ms: u64, path: &str) -> Kind {
     })
 }
 
-/// Without it a new leader would save what is saved already, or the group forget its last backup with a restart.
 #[test]
-fn the_newest_backup_is_known_and_kept() {
+fn newest_backup_is_recorded_and_survives_a_snapshot() {
     assert_eq!(
         required_level(&backup(1, "/b/1")),
         1,
-        "a replica of the release before would stop at it"
+        "a level 0 replica cannot apply this proposal"
     );
     let mut fleet = Fleet::configured();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));

@@ -1,4 +1,4 @@
-//! Steps of random histories that are about breakers.
+//! Generates breaker proposals for random histories.
 
 use navarch_proto::fleet::{
     BreakerCounts, BreakerForce, BreakerScope, ClearRuleVerdicts, OverrideBreaker, RecordBreaker,
@@ -8,7 +8,8 @@ use navarch_proto::fleet::{
 use super::harness::Fleet;
 use crate::BreakerKey;
 
-/// The verb, and small numbers that become names, times and revisions.
+/// Builds a proposal from a verb number and three small numbers that select names, times and
+/// revisions.
 pub(super) fn kind((verb, one, two, three): (u8, u8, u8, u8), fleet: &Fleet) -> Kind {
     let key = match one {
         0 | 1 => BreakerKey::fleet(),

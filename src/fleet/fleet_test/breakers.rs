@@ -1,4 +1,4 @@
-//! Breakers: what they stop, who opens and closes them, and what an operator's word is worth.
+//! Tests of what breakers block, and of how the leader and operators open and close them.
 
 use navarch_proto::fleet::{
     BreakerCounts, BreakerForce, BreakerScope, DeclareLost, DropExpired, FailInstance, FailureKind,
@@ -44,7 +44,7 @@ fn force(scope: BreakerScope, name: &str, force: BreakerForce, duration_ms: u64)
     })
 }
 
-/// Node `m1` runs on instance `i1` of pool `a`, in zone `cloud/eu/eu-1`.
+/// Returns a fleet with node `m1` on instance `i1` of pool `a`, in zone `cloud/eu/eu-1`.
 fn fleet_with_machine() -> Fleet {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
@@ -66,7 +66,7 @@ fn loss(fleet: &Fleet) -> DeclareLost {
     DeclareLost { node_id: "m1".to_owned(), node_revision, ..DeclareLost::default() }
 }
 
-/// Without it a loss or a replacement that was planned before the breaker opened would slip through after it.
+/// Apply must check the breaker, because a proposal may have been planned before it opened.
 #[test]
 fn an_open_breaker_stops_losses_and_replacements_in_apply() {
     for (scope, name) in [
@@ -90,7 +90,7 @@ fn an_open_breaker_stops_losses_and_replacements_in_apply() {
         for kind in [FailureKind::NodeLost, FailureKind::NodeUnhealthy, FailureKind::Vanished] {
             assert_eq!(fleet.reject(fail(kind)), RejectionCode::Precondition, "{name} {kind:?}");
         }
-        // What has nothing to do with it goes on.
+        // A launch that is not a replacement is still accepted.
         fleet.accept(order("i3", "a"));
         let close = record(&fleet, scope, name, false);
         fleet.accept(Kind::RecordBreaker(close));
@@ -99,10 +99,10 @@ fn an_open_breaker_stops_losses_and_replacements_in_apply() {
     }
 }
 
-/// Without it a fleet whose machines have all ended would wait for an operator: nobody is left whose beats could close the
-/// breaker.
+/// If all machines have terminated, no heartbeat can close the breaker, so it must not block this
+/// failure.
 #[test]
-fn a_machine_that_has_certainly_ended_is_failed_all_the_same() {
+fn open_breaker_allows_failing_a_confirmed_terminated_machine() {
     let mut fleet = fleet_with_machine();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     let open = record(&fleet, BreakerScope::Fleet, "", true);
@@ -113,9 +113,8 @@ fn a_machine_that_has_certainly_ended_is_failed_all_the_same() {
     assert!(!instance.may_have_machine(), "{instance:?}");
 }
 
-/// Without it one pool's trouble would stop the whole fleet.
 #[test]
-fn other_pools_and_zones_go_on() {
+fn open_breaker_does_not_affect_other_pools_or_zones() {
     let mut fleet = fleet_with_machine();
     for (scope, name) in [(BreakerScope::Pool, "b"), (BreakerScope::Zone, "cloud/eu/eu-2")] {
         let open = record(&fleet, scope, name, true);
@@ -125,9 +124,8 @@ fn other_pools_and_zones_go_on() {
     fleet.accept(Kind::DeclareLost(loss));
 }
 
-/// Without it a leader that looked before an operator decided would undo the decision, or journal the same again.
 #[test]
-fn the_leader_records_by_what_it_saw() {
+fn breaker_update_with_an_old_revision_is_stale() {
     let mut fleet = fleet_with_node();
     let events = fleet.state.last_event_index();
     let open = record(&fleet, BreakerScope::Pool, "a", true);
@@ -139,16 +137,15 @@ fn the_leader_records_by_what_it_saw() {
     let breaker = fleet.state.breaker(&BreakerKey::pool("a")).unwrap().clone();
     let opening = breaker.opening.clone().unwrap();
     assert_eq!(opening.calm_since.map(crate::LogTime::as_ms), Some(calm_since_ms));
-    assert_eq!(opening.counts.silent, 6, "what was counted when it opened");
+    assert_eq!(opening.counts.silent, 6, "counts from the time the breaker opened");
     fleet.accept(force(BreakerScope::Pool, "a", BreakerForce::Closed, HOUR_MS));
     assert_eq!(fleet.reject(Kind::RecordBreaker(calm)), RejectionCode::Stale);
     let kinds = fleet.kinds_since(events);
     assert_eq!(kinds, ["breaker-opened", "breaker-overridden"]);
 }
 
-/// Without it an operator could not mend what the breaker got wrong, or would disable it for ever by a slip.
 #[test]
-fn an_override_holds_for_its_time() {
+fn breaker_override_applies_until_it_expires_or_is_reset() {
     let mut fleet = fleet_with_machine();
     let open = record(&fleet, BreakerScope::Zone, "cloud/eu/eu-1", true);
     fleet.accept(Kind::RecordBreaker(open));
@@ -159,8 +156,8 @@ fn an_override_holds_for_its_time() {
     let now = fleet.state.log_time();
     assert!(fleet.state.stopped_by(&node, now).is_none());
     let key = BreakerKey { scope: crate::BreakerScope::Zone, name: "cloud/eu/eu-1".into() };
-    assert_eq!(fleet.state.breaker(&key).unwrap().resumed(now), Some(now), "timers start afresh");
-    assert!(fleet.state.stopped_by(&node, now.plus_ms(HOUR_MS)).is_some(), "it ran out");
+    assert_eq!(fleet.state.breaker(&key).unwrap().resumed(now), Some(now), "timers restart");
+    assert!(fleet.state.stopped_by(&node, now.plus_ms(HOUR_MS)).is_some(), "the override expired");
     let info = fleet.state.breaker_info(&key, now);
     assert_eq!((info.open, info.r#override.as_str(), info.nodes), (false, "closed", 1));
     assert_eq!(fleet.state.breakers_to_show(now).count(), 1);
@@ -169,13 +166,12 @@ fn an_override_holds_for_its_time() {
     assert_eq!(fleet.reject(zone(BreakerForce::None, 0)), RejectionCode::Precondition);
 }
 
-/// Without it somebody could stop a whole fleet by a misspelt name or for a century, and nobody would know why.
 #[test]
-fn an_override_names_a_group_a_time_and_a_reason() {
+fn breaker_override_requires_valid_scope_duration_and_reason() {
     let mut fleet = fleet_with_machine();
     let (pool, zone, whole) = (BreakerScope::Pool, BreakerScope::Zone, BreakerScope::Fleet);
     let open = BreakerForce::Open;
-    for (bad, code, says) in [
+    for (bad, code, expected) in [
         (force(pool, "aa", open, 1), RejectionCode::NotFound, "no pool \"aa\"; pools: a, b"),
         (force(zone, "eu-1", open, 1), RejectionCode::NotFound, "of nodes: cloud/eu/eu-1"),
         (force(whole, "a", open, 1), RejectionCode::Invalid, "has no name"),
@@ -184,7 +180,7 @@ fn an_override_names_a_group_a_time_and_a_reason() {
     ] {
         let refused = fleet.rejection(bad.clone());
         assert_eq!(refused.code(), code, "{bad:?}");
-        assert!(refused.message.contains(says), "{refused:?}");
+        assert!(refused.message.contains(expected), "{refused:?}");
     }
     let mut nameless = force(pool, "a", open, 1);
     if let Kind::OverrideBreaker(order) = &mut nameless {
@@ -195,9 +191,8 @@ fn an_override_names_a_group_a_time_and_a_reason() {
     fleet.accept(force(pool, "", open, 1));
 }
 
-/// Without it a loss that an old leader decided on would be carried out after another one came.
 #[test]
-fn a_loss_of_an_earlier_session_is_fenced() {
+fn declare_lost_from_an_earlier_session_is_fenced() {
     let mut fleet = fleet_with_node();
     let session = fleet.state.session().id.0;
     let lost = Kind::DeclareLost(declare_lost(&fleet));
@@ -211,9 +206,8 @@ fn a_loss_of_an_earlier_session_is_fenced() {
     assert_eq!(rejection(&moved.apply_envelope(&late)).code(), RejectionCode::Fenced);
 }
 
-/// Without it records of zones that are long gone would pile up, or one that still matters would go.
 #[test]
-fn records_of_breakers_go_a_day_after_they_closed() {
+fn breaker_record_is_dropped_a_day_after_closing() {
     let mut fleet = fleet_with_node();
     let open = record(&fleet, BreakerScope::Pool, "a", true);
     fleet.accept(Kind::RecordBreaker(open));

@@ -1,11 +1,11 @@
-//! What a test looks at inside of a state.
+//! Test assertions that inspect the state's internals.
 
 use navarch_proto::fleet::{Rejection, RejectionCode, proposal::Kind};
 
 use super::harness::{Fleet, rejection};
 
 impl Fleet {
-    /// The refusal's code; the records must be as they were.
+    /// Returns the proposal's rejection code, and asserts that no record changed.
     pub(crate) fn reject(&mut self, kind: Kind) -> RejectionCode {
         self.rejection(kind).code()
     }
@@ -20,7 +20,7 @@ impl Fleet {
         rejection(&applied)
     }
 
-    /// Whether every index says what a full scan says.
+    /// Asserts that every index matches a full scan.
     pub(crate) fn check_indexes(&self) {
         assert!(self.state.nodes.is_consistent(), "nodes");
         assert!(self.state.instances.is_consistent(), "instances");

@@ -57,9 +57,8 @@ fn state_of(fleet: &Fleet, id: &str) -> CommandState {
     fleet.state.command(id).unwrap().state
 }
 
-/// A lost response must lose no command: it is delivered until it is acknowledged, in order.
 #[test]
-fn delivered_until_acknowledged() {
+fn commands_are_redelivered_in_order_until_acknowledged() {
     let mut fleet = fleet();
     for id in ["c2", "c1", "c3"] {
         assert_eq!(fleet.accept(queue(id)).command_id, id);
@@ -77,9 +76,9 @@ fn delivered_until_acknowledged() {
     fleet.check_indexes();
 }
 
-/// Agents of the old kind never acknowledge: what they got once must not come again.
+/// Legacy agents never acknowledge, so a command must not be redelivered to them.
 #[test]
-fn handed_out_once_to_old_agents() {
+fn legacy_agents_receive_each_command_once() {
     let mut fleet = fleet();
     fleet.accept(queue("c1"));
     fleet.accept(queue("c2"));
@@ -93,7 +92,6 @@ fn handed_out_once_to_old_agents() {
     assert_eq!(state_of(&fleet, "c1"), CommandState::Succeeded);
 }
 
-/// What no agent can do, or too much of it, must be refused with the reason.
 #[test]
 fn bad_commands_are_refused() {
     let mut fleet = fleet();
@@ -114,7 +112,6 @@ fn bad_commands_are_refused() {
     assert_eq!(fleet.reject(Kind::QueueCommand(many)), RejectionCode::Invalid);
 }
 
-/// An acknowledgement of somebody else's command would hide that it never ran.
 #[test]
 fn bad_acknowledgements_are_refused() {
     let mut fleet = fleet();
@@ -136,9 +133,8 @@ fn bad_acknowledgements_are_refused() {
     assert_eq!(fleet.reject(no_result), RejectionCode::Invalid);
 }
 
-/// A node whose agent is gone must not collect commands for ever.
 #[test]
-fn the_queue_is_bounded() {
+fn open_and_finished_commands_are_bounded_per_node() {
     let mut fleet = fleet();
     for number in 0..MAX_OPEN_COMMANDS {
         fleet.accept(queue(&number.to_string()));
@@ -146,7 +142,7 @@ fn the_queue_is_bounded() {
     let rejection = fleet.rejection(queue("more"));
     assert_eq!(rejection.code(), RejectionCode::Exhausted);
     assert!(rejection.message.contains("100 commands"), "{}", rejection.message);
-    // 150 ends of commands leave the last 100.
+    // Of 150 finished commands, only the last 100 are retained.
     for number in 0..MAX_OPEN_COMMANDS {
         let id = number.to_string();
         fleet.accept(Kind::AcknowledgeCommand(acknowledge(&id, CommandResult::Succeeded)));
@@ -161,9 +157,8 @@ fn the_queue_is_bounded() {
     fleet.check_indexes();
 }
 
-/// An agent's output of any size must neither break apply nor a character.
 #[test]
-fn output_is_cut() {
+fn command_output_and_error_are_truncated() {
     let mut fleet = fleet();
     fleet.accept(queue("c1"));
     let mut long = acknowledge("c1", CommandResult::Failed);
@@ -174,9 +169,8 @@ fn output_is_cut() {
     assert_eq!((command.output.len(), command.error.len()), (65_536, 65_536));
 }
 
-/// A command that nobody fetched must fail by its deadline, not wait for a node's successor.
 #[test]
-fn commands_expire() {
+fn commands_expire_at_their_deadline() {
     let mut fleet = fleet();
     fleet.accept(queue("c1"));
     let short = QueueCommand { deadline_ms: START_MS + 1000, ..queued("c2") };
@@ -188,7 +182,7 @@ fn commands_expire() {
     fleet.advance(1);
     assert_eq!(fleet.accept(expire()).count, 1);
     assert_eq!(state_of(&fleet, "c2"), CommandState::Expired);
-    // Late news is accepted, so that the agent stops, and changes nothing.
+    // A late acknowledgment changes nothing, but is accepted so that the agent stops retrying.
     fleet.accept(Kind::AcknowledgeCommand(acknowledge("c2", CommandResult::Succeeded)));
     assert_eq!(state_of(&fleet, "c2"), CommandState::Expired);
     fleet.advance(24 * 3600 * 1000);
@@ -196,9 +190,8 @@ fn commands_expire() {
     assert_eq!(fleet.state.next_command_deadline(), None);
 }
 
-/// Whoever issues a cordon as a command must find it among the commands, done.
 #[test]
-fn our_own_commands_are_recorded_as_completed() {
+fn cordon_with_a_command_id_is_recorded_as_a_succeeded_command() {
     let mut fleet = fleet();
     let cordon = |id: &str| {
         Kind::CordonNode(CordonNode {

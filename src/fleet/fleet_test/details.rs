@@ -1,4 +1,5 @@
-//! What real proposals carry beside that which steps are about: places, prices, parameters, figures.
+//! Fills generated proposals with realistic optional fields: locations, prices, parameters,
+//! metrics.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,7 @@ use prost_types::Timestamp;
 
 use super::harness::{pool_spec, provider_spec};
 
-/// A configuration of up to three pools, now and then a bad one.
+/// Returns a configuration of up to three pools, which is occasionally invalid.
 pub(super) fn spec([one, two, three]: [u8; 3]) -> FleetSpec {
     let maximum = 1 + u32::from(three % 4);
     let mut pools = vec![pool_spec("a", u32::from(one % 3), maximum)];
@@ -36,7 +37,7 @@ pub(super) fn spec([one, two, three]: [u8; 3]) -> FleetSpec {
     }
 }
 
-/// The proposal with every field set that steps leave out and that no rule forbids. `new_id`: an id that nothing bears.
+/// Sets every permitted field that the step generator leaves empty. `new_id` must be an unused id.
 pub(super) fn fill(kind: &mut Kind, new_id: &str) {
     match kind {
         Kind::RecordVerdict(verdict) => {

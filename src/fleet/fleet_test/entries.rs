@@ -1,4 +1,4 @@
-//! What holds for every entry: time, fences, deadlines, request ids.
+//! Tests of the rules for every log entry: time, fences, deadlines, request ids.
 
 use navarch_proto::fleet::{
     CordonNode, Envelope, ForgetNode, OpenSession, QueueCommand, RecordObserved, RejectionCode,
@@ -12,23 +12,21 @@ fn cordon(node: &str) -> Kind {
     Kind::CordonNode(CordonNode { node_id: node.to_owned(), ..CordonNode::default() })
 }
 
-/// A leader whose clock went back must not bring deadlines back to life.
 #[test]
-fn time_never_goes_back() {
+fn log_time_is_monotonic() {
     let mut fleet = Fleet::configured();
     fleet.advance(1000);
     fleet.accept(register_plain("n"));
     fleet.now_ms = START_MS;
     let accepted = fleet.accept(cordon("n"));
     assert_eq!(accepted.log_time_ms, START_MS + 1000);
-    // Not even the opening of a session turns it back.
+    // Opening a session does not move time backward either.
     fleet.accept(open_session());
     assert_eq!(fleet.state.log_time_ms(), START_MS + 1000);
 }
 
-/// One opener's wall clock that leaps must move nothing: only what a majority said counts.
 #[test]
-fn a_session_opens_at_the_majoritys_time() {
+fn session_opens_at_majority_time_not_the_leaders_clock() {
     let mut fleet = Fleet::configured();
     fleet.now_ms = START_MS + 3_600_000;
     let opening = OpenSession { wall_clock_ms: START_MS + 5, ..OpenSession::default() };
@@ -38,9 +36,8 @@ fn a_session_opens_at_the_majoritys_time() {
     assert_eq!(fleet.state.session().opened_at.as_ms(), START_MS + 5);
 }
 
-/// A deposed leader's controller that still writes would buy and terminate behind the new one's back.
 #[test]
-fn an_older_session_is_fenced() {
+fn proposal_from_another_session_is_fenced() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let old = fleet.state.session().id.0;
@@ -49,13 +46,12 @@ fn an_older_session_is_fenced() {
     fleet.accept(open_session());
     let applied = fleet.apply_envelope(&fenced);
     assert_eq!(rejection(&applied).code(), RejectionCode::Fenced);
-    let unheard_of = Envelope { session: 9999, ..fenced };
-    assert_eq!(rejection(&fleet.apply_envelope(&unheard_of)).code(), RejectionCode::Fenced);
+    let unknown_session = Envelope { session: 9999, ..fenced };
+    assert_eq!(rejection(&fleet.apply_envelope(&unknown_session)).code(), RejectionCode::Fenced);
 }
 
-/// A call that was given up on must not take effect minutes later.
 #[test]
-fn a_late_entry_is_refused() {
+fn entry_past_its_deadline_is_rejected() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let in_time = Envelope { not_after_ms: fleet.now_ms, ..fleet.envelope(cordon("n")) };
@@ -73,14 +69,13 @@ fn queue(id: &str) -> Kind {
     })
 }
 
-/// A retry after an unknown result must neither act twice nor be told something else.
 #[test]
-fn a_repeated_request_is_answered_again() {
+fn retried_request_returns_the_stored_outcome() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let first = fleet.apply_request("id-1", 1, queue("c1"));
     fleet.advance(RETAIN_REQUESTS_MS - 1);
-    // The retry minted another command id; the answer is the first one's, and nothing happens.
+    // The retry has a new command id, but returns the first outcome and changes nothing.
     let events = fleet.state.last_event_index();
     let second = fleet.apply_request("id-1", 1, queue("c2"));
     assert_eq!(second.outcome, first.outcome);
@@ -94,16 +89,16 @@ fn a_repeated_request_is_answered_again() {
     fleet.check_indexes();
 }
 
-/// A client that was told no must not find its call carried out by a duplicate on its way.
+/// A delayed duplicate must not succeed after the client has received a rejection.
 #[test]
-fn a_rejection_is_remembered_unless_it_asks_to_read_again() {
+fn rejection_is_replayed_on_retry_unless_stale() {
     let mut fleet = Fleet::configured();
     let forget = || Kind::ForgetNode(ForgetNode { node_id: "n".to_owned() });
     let first = fleet.apply_request("id-1", 1, forget());
     assert_eq!(rejection(&first).code(), RejectionCode::NotFound);
     fleet.accept(register_plain("n"));
     assert_eq!(fleet.apply_request("id-1", 1, forget()).outcome, first.outcome);
-    // A stale verdict is judged anew under the same id.
+    // A stale verdict is evaluated again under the same id.
     let unknown = navarch_proto::api::HealthStatus::Healthy;
     let stale = navarch_proto::fleet::RecordVerdict {
         policy_revision: 9,
@@ -115,9 +110,8 @@ fn a_rejection_is_remembered_unless_it_asks_to_read_again() {
     accepted(&fleet.apply_request("id-2", 1, judged));
 }
 
-/// A table that forgot early to make room would break the promise; one without a bound, the replica.
 #[test]
-fn a_full_table_refuses_and_never_forgets_early() {
+fn full_idempotency_table_rejects_requests_instead_of_evicting() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     for number in 0..MAX_REQUESTS {
@@ -132,9 +126,8 @@ fn a_full_table_refuses_and_never_forgets_early() {
     assert!(fleet.state.remembered_requests() < MAX_REQUESTS);
 }
 
-/// A key that cannot be kept apart from others must not be taken for one.
 #[test]
-fn malformed_keys_are_invalid() {
+fn empty_or_oversized_request_id_is_invalid() {
     let mut fleet = Fleet::configured();
     let applied = fleet.apply_request("", 1, cordon("n"));
     assert_eq!(rejection(&applied).code(), RejectionCode::Invalid);
@@ -142,9 +135,8 @@ fn malformed_keys_are_invalid() {
     assert_eq!(rejection(&applied).code(), RejectionCode::Invalid);
 }
 
-/// The journal must say who did what under which request, and where in the log.
 #[test]
-fn events_carry_their_cause() {
+fn events_record_actor_request_id_and_log_index() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let before = fleet.state.last_event_index();
@@ -170,9 +162,8 @@ fn events_carry_their_cause() {
     );
 }
 
-/// Without it observers could be taken for told of what is still to come, or be told everything again.
 #[test]
-fn what_was_observed_never_goes_back() {
+fn observed_event_index_is_monotonic_and_bounded() {
     let mut fleet = Fleet::configured();
     let newest = fleet.state.last_event_index();
     let observed = |event_index| Kind::RecordObserved(RecordObserved { event_index });
@@ -181,5 +172,5 @@ fn what_was_observed_never_goes_back() {
     fleet.accept(observed(newest));
     fleet.accept(observed(1));
     assert_eq!(fleet.state.observed_event_index(), newest);
-    assert_eq!(fleet.state.last_event_index(), newest, "it is no event itself");
+    assert_eq!(fleet.state.last_event_index(), newest, "RecordObserved emits no event");
 }

@@ -1,4 +1,4 @@
-//! Instances that fail, end, or come too late.
+//! Tests of instances that fail, terminate, or launch after their timeout.
 
 use navarch_proto::{
     api::NodeStatus,
@@ -13,9 +13,8 @@ use super::{
 };
 use crate::{BackoffKey, InstanceState};
 
-/// A machine that the provider answers for after all must be given back, not forgotten.
 #[test]
-fn late_machines_are_terminated() {
+fn machine_launched_after_timeout_is_terminated() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(fail("i1", FailureKind::LaunchTimeout));
@@ -32,9 +31,8 @@ fn late_machines_are_terminated() {
     fleet.check_indexes();
 }
 
-/// A controller that asks for the impossible must leave a trace, but not flood the journal.
 #[test]
-fn refused_transitions_are_journalled_once() {
+fn repeated_invalid_transition_is_logged_once() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     let before = fleet.state.last_event_index();
@@ -53,9 +51,8 @@ fn refused_transitions_are_journalled_once() {
     assert_eq!(fleet.kinds_since(before).len(), 1);
 }
 
-/// A purchase above the maximum is what `max_nodes` is there to prevent, whatever state the others are in.
 #[test]
-fn occupancy_bounds_purchases() {
+fn launches_are_rejected_when_occupancy_reaches_max_nodes() {
     let mut fleet = Fleet::configured();
     for id in ["i1", "i2", "i3"] {
         fleet.accept(order(id, "a"));
@@ -74,9 +71,9 @@ fn occupancy_bounds_purchases() {
     fleet.accept(order("i5", "a"));
     fleet.accept(purchase("i3", "m3"));
     fleet.accept(fail("i3", FailureKind::Vanished));
-    assert_eq!(fleet.reject(terminate("i3")), RejectionCode::Precondition, "nothing to give back");
+    assert_eq!(fleet.reject(terminate("i3")), RejectionCode::Precondition, "nothing to terminate");
     fleet.accept(order("i6", "a"));
-    // A lowered maximum stops purchases at once.
+    // Lowering the maximum blocks launches immediately.
     let lowered = navarch_proto::fleet::FleetSpec { pools: vec![pool_spec("a", 0, 1)], ..spec() };
     fleet.accept(apply_spec(lowered));
     assert_eq!(fleet.reject(order("i7", "a")), RejectionCode::Exhausted);
@@ -84,9 +81,8 @@ fn occupancy_bounds_purchases() {
     fleet.check_indexes();
 }
 
-/// A sold-out region that is asked again at once gets us banned, and one never asked again stays empty.
 #[test]
-fn capacity_failures_pause_and_purchases_end_the_pause() {
+fn capacity_failure_starts_backoff_and_successful_launch_clears_it() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(order("i2", "a"));
@@ -110,10 +106,10 @@ fn capacity_failures_pause_and_purchases_end_the_pause() {
     fleet.accept(order("i5", "a"));
 }
 
-/// A refusal that paused nothing would be asked for again at once, for ever; a burst that paused many times over
-/// would close a place for half an hour.
+/// If each failure in a burst doubled the backoff, one burst would block a location for half an
+/// hour.
 #[test]
-fn every_final_refusal_pauses_and_a_burst_is_one() {
+fn launch_rejections_start_backoff_and_a_burst_counts_once() {
     for kind in [FailureKind::Capacity, FailureKind::Quota, FailureKind::Invalid] {
         let mut fleet = Fleet::configured();
         for id in ["i1", "i2"] {
@@ -128,9 +124,8 @@ fn every_final_refusal_pauses_and_a_burst_is_one() {
     }
 }
 
-/// A node under a failed order is somebody else's machine; one under a vanished machine is no more.
 #[test]
-fn failures_reach_the_node() {
+fn failed_launch_unlinks_node_and_vanished_machine_terminates_it() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));

@@ -1,5 +1,6 @@
-//! A state with a log: proposals go in as entries, as the leader would write them. `examples/record_log.rs` draws its
-//! entries with this file too, so it names only what the crate has for everybody; `checks` looks inside.
+//! A test harness that applies proposals as log entries, as the leader would write them.
+//! `examples/record_log.rs` also includes this file, so it may use only the crate's public API.
+//! Checks of internals are in `checks`.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,7 @@ use prost::Message as _;
 
 use crate::{Applied, ENVELOPE_FORMAT, FleetState};
 
-/// When histories begin: a plausible wall clock.
+/// The wall-clock time at which test histories start.
 pub(crate) const START_MS: u64 = 1_700_000_000_000;
 
 /// A state and the log position and time of its next entry.
@@ -27,12 +28,13 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    /// Before the first entry.
+    /// Returns a fleet with no entries applied.
     pub(crate) fn empty() -> Self {
         Self { state: FleetState::default(), index: 0, now_ms: START_MS }
     }
 
-    /// With an open session and two pools, `a` (1 to 3 nodes) and `b` (0 to 2), of provider `cloud`.
+    /// Returns a fleet with an open session and pools `a` (1 to 3 nodes) and `b` (0 to 2) on
+    /// provider `cloud`.
     pub(crate) fn configured() -> Self {
         let mut fleet = Self::empty();
         fleet.accept(open_session());
@@ -40,7 +42,7 @@ impl Fleet {
         fleet
     }
 
-    /// The next entry.
+    /// Wraps a proposal in the envelope for the next log entry.
     pub(crate) fn envelope(&mut self, kind: Kind) -> Envelope {
         self.index += 1;
         Envelope {
@@ -206,7 +208,7 @@ pub(crate) fn purchase(id: &str, provider_ref: &str) -> Kind {
     })
 }
 
-/// A verdict by the first policy on the node's first incarnation.
+/// Builds a verdict for the initial policy revision and the node's first incarnation.
 pub(crate) fn verdict(node: &str, checks: HealthStatus, events: HealthStatus) -> RecordVerdict {
     RecordVerdict {
         node_id: node.to_owned(),

@@ -1,4 +1,4 @@
-//! Instances: orders, purchases, joins, failures, terminations.
+//! Tests of the instance lifecycle: launch requests, launches, node joins, failures, terminations.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -21,15 +21,15 @@ pub(super) fn fail(id: &str, kind: FailureKind) -> Kind {
     })
 }
 
-/// An instance of pool `a` whose agent has registered on its machine.
+/// Launches an instance in pool `a` and registers its agent.
 pub(super) fn running(fleet: &mut Fleet, id: &str, machine: &str) {
     fleet.accept(order(id, "a"));
     fleet.accept(purchase(id, machine));
     fleet.accept(register_plain(machine));
 }
 
-/// Fails a running instance for its node, which is lost or found unhealthy before.
-pub(super) fn give_up(fleet: &mut Fleet, id: &str, kind: FailureKind) {
+/// Marks a running instance's node lost or unhealthy, then fails the instance.
+pub(super) fn fail_for_node(fleet: &mut Fleet, id: &str, kind: FailureKind) {
     let node = fleet.state.node_of_instance(id).unwrap();
     let (node_id, node_revision) = (node.id.as_str().to_owned(), node.revision.0);
     let seen = match kind {
@@ -62,29 +62,28 @@ pub(super) fn instance_of(fleet: &Fleet, node: &str) -> Option<String> {
     fleet.state.node(node).unwrap().instance_id.as_ref().map(ToString::to_string)
 }
 
-/// The life of a machine, with what size and occupancy say at each step.
 #[test]
-fn from_order_to_gone() {
+fn instance_lifecycle_updates_pool_size_and_occupancy() {
     let mut fleet = Fleet::configured();
-    let figures = |fleet: &Fleet| {
+    let summary = |fleet: &Fleet| {
         let counts = fleet.state.pool_counts("a");
         (state_of(fleet, "i1"), counts.size(), counts.occupancy())
     };
     fleet.accept(order("i1", "a"));
-    assert_eq!(figures(&fleet), (InstanceState::Provisioning, 1, 1));
+    assert_eq!(summary(&fleet), (InstanceState::Provisioning, 1, 1));
     fleet.accept(purchase("i1", "m1"));
-    assert_eq!(figures(&fleet), (InstanceState::PendingRegistration, 1, 1));
+    assert_eq!(summary(&fleet), (InstanceState::PendingRegistration, 1, 1));
     fleet.advance(5);
     fleet.accept(register(node_request("m1", &[("pool", "b")]), ""));
-    assert_eq!(figures(&fleet), (InstanceState::Running, 1, 1));
+    assert_eq!(summary(&fleet), (InstanceState::Running, 1, 1));
     let node = fleet.state.node_of_instance("i1").unwrap();
     assert_eq!((node.id.as_str(), node.pool.as_ref().unwrap().as_str()), ("m1", "a"));
     assert_eq!(fleet.state.nodes_in_pool("a").count(), 1);
     fleet.accept(terminate("i1"));
-    assert_eq!(figures(&fleet), (InstanceState::Terminating, 0, 1));
+    assert_eq!(summary(&fleet), (InstanceState::Terminating, 0, 1));
     assert_eq!(fleet.status("m1"), NodeStatus::Active, "until its machine is gone");
     fleet.accept(gone("i1"));
-    assert_eq!(figures(&fleet), (InstanceState::Terminated, 0, 0));
+    assert_eq!(summary(&fleet), (InstanceState::Terminated, 0, 0));
     assert_eq!(fleet.status("m1"), NodeStatus::Terminated);
     let info = fleet.state.instance_info(fleet.state.instance("i1").unwrap());
     assert_eq!((info.provider_ref.as_str(), info.node_id.as_str()), ("m1", "m1"));
@@ -93,9 +92,8 @@ fn from_order_to_gone() {
     fleet.check_indexes();
 }
 
-/// An agent that is faster than the provider's answer must not become somebody else's machine.
 #[test]
-fn an_agent_may_be_faster_than_the_purchase() {
+fn node_registered_before_the_launch_response_joins_its_instance() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(register_plain("m1"));
@@ -103,7 +101,8 @@ fn an_agent_may_be_faster_than_the_purchase() {
     fleet.accept(purchase("i1", "m1"));
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i1"));
     assert_eq!(state_of(&fleet, "i1"), InstanceState::Running);
-    // With the label it is joined at once, and runs when the purchase agrees.
+    // A node with the instance label joins immediately, and the instance runs once the launch
+    // confirms it.
     fleet.accept(order("i2", "a"));
     fleet.accept(register(node_request("m2", &[("navarch.instance", "i2")]), ""));
     assert_eq!(instance_of(&fleet, "m2").as_deref(), Some("i2"));
@@ -113,9 +112,8 @@ fn an_agent_may_be_faster_than_the_purchase() {
     fleet.check_indexes();
 }
 
-/// An agent with a wrong label must not keep the place of the machine that was bought.
 #[test]
-fn a_purchase_undoes_a_mismatched_join() {
+fn launch_response_unlinks_a_node_with_a_wrong_instance_label() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     let labels = [("navarch.instance", "i1"), ("pool", "b")];
@@ -130,15 +128,14 @@ fn a_purchase_undoes_a_mismatched_join() {
         fleet.kinds_since(before),
         ["instance-bought", "node-unjoined", "node-joined", "instance-running"]
     );
-    // The label of a machine that is known to be another is not believed.
+    // The label is ignored once the instance is known to have a different machine.
     fleet.accept(register(node_request("stranger", &labels), ""));
     assert_eq!(instance_of(&fleet, "stranger"), None);
     fleet.check_indexes();
 }
 
-/// Two agents with one label must not share an instance; a third provider's machine is nobody's.
 #[test]
-fn an_instance_has_one_node() {
+fn second_node_or_node_of_another_provider_does_not_join_instance() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));
@@ -154,9 +151,8 @@ fn an_instance_has_one_node() {
     assert_eq!(state_of(&fleet, "i3"), InstanceState::PendingRegistration);
 }
 
-/// While its order is open the agent may correct its label; afterwards the join stands.
 #[test]
-fn a_join_follows_the_label_until_the_purchase() {
+fn instance_label_can_change_the_join_only_until_launch_is_recorded() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(order("i2", "b"));
@@ -174,9 +170,8 @@ fn a_join_follows_the_label_until_the_purchase() {
     fleet.check_indexes();
 }
 
-/// An agent on a machine that is being given back would look like capacity.
 #[test]
-fn nodes_of_ending_instances_are_refused() {
+fn registration_on_terminating_or_failed_instance_is_rejected() {
     let mut fleet = Fleet::configured();
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
         fleet.accept(order(id, "a"));
@@ -197,14 +192,13 @@ fn nodes_of_ending_instances_are_refused() {
     assert_eq!(instance_of(&fleet, "m9"), None, "i1's machine is m1");
 }
 
-/// One order with two machines, or one machine under two orders, is money lost without a trace.
 #[test]
-fn one_order_is_one_machine() {
+fn instance_and_machine_map_one_to_one() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(purchase("i1", "m1"));
     let repeated = fleet.apply(purchase("i1", "m1"));
-    assert!(repeated.events.is_empty(), "the same answer twice is no news");
+    assert!(repeated.events.is_empty(), "a repeated response emits no event");
     let before = fleet.state.last_event_index();
     assert_eq!(fleet.reject(purchase("i1", "m2")), RejectionCode::Precondition);
     fleet.accept(order("i2", "a"));
@@ -213,7 +207,7 @@ fn one_order_is_one_machine() {
         fleet.kinds_since(before),
         ["instance-transition-refused", "instance-requested", "instance-transition-refused"]
     );
-    // Once the machine is gone, its reference may come again.
+    // A provider reference may be reused after its machine is terminated.
     fleet.accept(terminate("i1"));
     fleet.accept(gone("i1"));
     fleet.accept(purchase("i2", "m1"));
@@ -224,9 +218,8 @@ fn one_order_is_one_machine() {
     assert_eq!(fleet.reject(Kind::RecordPurchase(price)), RejectionCode::Invalid);
 }
 
-/// An order that names what there is not must be refused before the provider hears of it.
 #[test]
-fn bad_orders_are_refused() {
+fn invalid_launch_requests_are_rejected() {
     let mut fleet = Fleet::configured();
     let Kind::RequestInstance(good) = order("i1", "a") else { unreachable!() };
     fleet.accept(order("b1", "b"));
@@ -248,10 +241,9 @@ fn bad_orders_are_refused() {
     assert_eq!(fleet.state.pool("a").unwrap().choices, 1);
 }
 
-/// The instance's own revision tells nothing of its node: without it a machine that beats again, or that an operator cleared,
-/// would be ended by a plan of a moment before.
+/// The instance's revision does not change when its node recovers, so apply must check the node.
 #[test]
-fn a_node_that_is_well_again_keeps_its_machine() {
+fn failing_an_instance_whose_node_is_healthy_is_rejected_as_stale() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "m1");
     for kind in [FailureKind::NodeLost, FailureKind::NodeUnhealthy] {

@@ -1,4 +1,4 @@
-//! Machines that join with a token made for that, and speak with a secret of their own afterwards.
+//! Tests of nodes that register with a join token and then authenticate with a per-node secret.
 
 use navarch_proto::{
     api::{RegisterNodeRequest, TokenRole},
@@ -31,7 +31,7 @@ fn request(id: &str, secret: u8) -> RegisterNodeRequest {
     RegisterNodeRequest { secret_hash: vec![secret; 32], ..node_request(id, &[]) }
 }
 
-/// Registers with the token of the rack.
+/// Registers a node with the rack's join token.
 fn join(fleet: &mut Fleet, request: RegisterNodeRequest) -> Result<(), RejectionCode> {
     let token_id = "rack".to_owned();
     let envelope = Envelope { token_id, ..fleet.envelope(register(request, "")) };
@@ -47,9 +47,8 @@ fn join(fleet: &mut Fleet, request: RegisterNodeRequest) -> Result<(), Rejection
     }
 }
 
-/// Without it the token of one rack would take machines of another, more than it was made for, or the name of a living node.
 #[test]
-fn a_token_lets_in_what_it_was_made_for() {
+fn join_token_enforces_name_pattern_pool_and_use_limit() {
     let mut fleet = fleet(2);
     assert_eq!(join(&mut fleet, request("rack-b-1", 7)), Err(RejectionCode::Precondition));
     assert_eq!(join(&mut fleet, node_request("rack-a-1", &[])), Err(RejectionCode::Invalid));
@@ -62,7 +61,7 @@ fn a_token_lets_in_what_it_was_made_for() {
     let node = fleet.state.node("rack-a-1").unwrap();
     assert_eq!(node.pool.as_ref().unwrap().as_str(), "a");
     assert_eq!(node.secret.as_deref(), Some(&[7; 32]));
-    assert_eq!(join(&mut fleet, request("rack-a-1", 7)), Ok(()), "a retry uses nothing up");
+    assert_eq!(join(&mut fleet, request("rack-a-1", 7)), Ok(()), "a retry does not consume a use");
     assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Err(RejectionCode::AlreadyExists));
     assert_eq!(join(&mut fleet, request("rack-a-2", 9)), Ok(()));
     assert_eq!(join(&mut fleet, request("rack-a-3", 9)), Err(RejectionCode::Exhausted));
@@ -71,9 +70,8 @@ fn a_token_lets_in_what_it_was_made_for() {
     assert_eq!(join(&mut fleet, request("rack-a-4", 9)), Err(RejectionCode::Revoked));
 }
 
-/// Without it a node would lose its secret with a snapshot, or a machine with a new disk never come back.
 #[test]
-fn a_secret_is_kept_until_it_is_reset() {
+fn node_secret_is_kept_until_reset() {
     let mut fleet = fleet(0);
     join(&mut fleet, request("rack-a-1", 7)).unwrap();
     fleet.accept(register(node_request("rack-a-1", &[]), ""));
@@ -92,9 +90,8 @@ fn a_secret_is_kept_until_it_is_reset() {
     assert_eq!(join(&mut fleet, request("rack-a-1", 8)), Ok(()), "with its new disk");
 }
 
-/// Without it a node that is given another secret could be locked out between two replicas, or a stolen one admit for ever.
 #[test]
-fn the_newest_two_secrets_admit() {
+fn renewal_keeps_the_two_newest_node_secrets_valid() {
     let mut fleet = fleet(0);
     join(&mut fleet, request("rack-a-1", 7)).unwrap();
     let renew = |secret: u8, next: u8| {
@@ -121,9 +118,8 @@ fn the_newest_two_secrets_admit() {
     assert_eq!(restored.node("rack-a-1"), fleet.state.node("rack-a-1"));
 }
 
-/// Without it the token of a rack would take the machines that were bought for another pool, while they boot.
 #[test]
-fn a_token_does_not_take_rented_machines_of_others() {
+fn join_token_cannot_register_an_instance_of_another_pool() {
     let mut fleet = fleet(0);
     for pool in ["a", "b"] {
         fleet.accept(order(&format!("i-{pool}"), pool));

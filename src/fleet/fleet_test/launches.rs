@@ -1,4 +1,4 @@
-//! Machines that were bought and never served, and those that are bought again and again.
+//! Tests of launch backoff for instances that never became ready, and of the hourly relaunch limit.
 
 use navarch_proto::{
     api::HealthStatus,
@@ -15,7 +15,7 @@ use crate::{LaunchFailures, LogTime, limits::LONGEST_LAUNCH_BACKOFF};
 const FIRST_PAUSE_MS: u64 = 120_000;
 const MIN_READY_MS: u64 = 300_000;
 
-/// Level 1, and a pool `a` of up to 50 machines.
+/// Returns a level 1 fleet whose pool `a` allows up to 50 machines.
 fn fleet() -> Fleet {
     let mut fleet = Fleet::configured();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
@@ -39,7 +39,7 @@ fn failures(fleet: &Fleet) -> Option<&LaunchFailures> {
     fleet.state.pool("a").unwrap().launch_failures.first()
 }
 
-/// A machine `m-<id>` whose agent is never heard of.
+/// Launches machine `m-<id>` and fails it because its agent never registers.
 fn dead(fleet: &mut Fleet, id: &str) {
     fleet.accept(order(id, "a"));
     fleet.accept(purchase(id, &format!("m-{id}")));
@@ -47,9 +47,8 @@ fn dead(fleet: &mut Fleet, id: &str) {
     fleet.accept(fail(id, FailureKind::Stale));
 }
 
-/// Without it a wrong image would be paid for again and again, as fast as machines boot.
 #[test]
-fn each_try_that_fails_doubles_the_pause() {
+fn launch_backoff_doubles_with_each_failed_attempt() {
     let mut fleet = fleet();
     scale(&mut fleet, 20);
     for id in ["i1", "i2"] {
@@ -61,7 +60,7 @@ fn each_try_that_fails_doubles_the_pause() {
     fleet.advance(1_000);
     fleet.accept(fail("i2", FailureKind::Vanished));
     let first = failures(&fleet).unwrap();
-    assert_eq!((first.machines, first.tries), (2, 1), "ordered together, they are one try");
+    assert_eq!((first.machines, first.tries), (2, 1), "concurrent launches count as one attempt");
     let mut pauses = Vec::new();
     for number in 3..12 {
         let until_ms = failures(&fleet).unwrap().until.as_ms();
@@ -84,9 +83,8 @@ fn each_try_that_fails_doubles_the_pause() {
     fleet.check_indexes();
 }
 
-/// Without it a pool would wait for ever, or buy all that it lacks on the word of a machine that is broken, too.
 #[test]
-fn a_machine_that_serves_ends_the_pause() {
+fn instance_that_stays_ready_clears_launch_backoff() {
     let mut fleet = fleet();
     scale(&mut fleet, 5);
     dead(&mut fleet, "i1");
@@ -99,7 +97,7 @@ fn a_machine_that_serves_ends_the_pause() {
     fleet.accept(order("i2", "a"));
     fleet.accept(purchase("i2", "m2"));
     fleet.accept(register_plain("m2"));
-    assert_eq!(serving(&fleet), None, "it has only just come");
+    assert_eq!(serving(&fleet), None, "min_ready_time has not elapsed");
     fleet.advance(MIN_READY_MS);
     assert_eq!(serving(&fleet).as_deref(), Some("i2"));
     fleet.accept(retry("i2"));
@@ -109,10 +107,8 @@ fn a_machine_that_serves_ends_the_pause() {
     }
 }
 
-/// Without it a machine that registers and is broken would be bought again at once, and one bad machine among good ones would close
-/// the place.
 #[test]
-fn trouble_soon_after_the_registration_counts_unless_others_serve() {
+fn early_unhealthy_verdict_is_a_launch_failure_unless_peers_are_healthy() {
     for (beside, expected) in [(false, Some(1)), (true, None)] {
         let mut fleet = fleet();
         scale(&mut fleet, 5);
@@ -134,20 +130,19 @@ fn trouble_soon_after_the_registration_counts_unless_others_serve() {
     }
 }
 
-/// Without it a provider that chooses the zone, or calls the region by another name, would sell dead machines without a pause.
+/// A provider may choose the zone or rename the region, which must not bypass the backoff.
 #[test]
-fn a_place_is_what_was_ordered() {
+fn launch_failures_are_keyed_by_the_requested_location() {
     let mut fleet = fleet();
     dead(&mut fleet, "i1");
     let place = &failures(&fleet).unwrap().place;
-    assert_eq!((&*place.region, &*place.zone), ("eu", ""), "it was sold in zone eu-1");
+    assert_eq!((&*place.region, &*place.zone), ("eu", ""), "the provider chose zone eu-1");
     fleet.accept(order("i2", "a"));
     assert_eq!(fleet.reject(order("i3", "a")), RejectionCode::Precondition);
 }
 
-/// Without it a person would mend the image and wait for two hours, or a file that changes only limits buy the same mistake again.
 #[test]
-fn what_is_ordered_otherwise_is_tried_at_once() {
+fn changed_launch_configuration_or_retry_clears_launch_backoff() {
     let mut fleet = fleet();
     dead(&mut fleet, "i1");
     let mut changed = (**fleet.state.spec().unwrap()).clone();
@@ -166,9 +161,8 @@ fn what_is_ordered_otherwise_is_tried_at_once() {
     );
 }
 
-/// Without it machines that serve for a moment and vanish would be bought without an end, or growth be taken for such a loss.
 #[test]
-fn machines_that_are_bought_again_have_a_budget() {
+fn relaunches_are_limited_per_hour_but_growth_is_not() {
     let mut fleet = fleet();
     let now = |fleet: &Fleet| LogTime::from_ms(fleet.now_ms);
     let left = |fleet: &Fleet| {
@@ -176,7 +170,7 @@ fn machines_that_are_bought_again_have_a_budget() {
         fleet.state.orders_left(spec, now(fleet))
     };
     scale(&mut fleet, 12);
-    assert_eq!(left(&fleet), 24, "12 by growth, and 12 again");
+    assert_eq!(left(&fleet), 24, "12 for growth and 12 relaunches");
     let serve = |fleet: &mut Fleet, number: u32| {
         let id = format!("i{number}");
         fleet.accept(order(&id, "a"));
@@ -196,8 +190,12 @@ fn machines_that_are_bought_again_have_a_budget() {
     assert_eq!(left(&fleet), 0);
     assert_eq!(fleet.reject(order("more", "a")), RejectionCode::Exhausted);
     scale(&mut fleet, 13);
-    assert_eq!(left(&fleet), 2, "one by growth, and the budget follows the target");
-    // An order that comes to nothing was no purchase.
+    assert_eq!(
+        left(&fleet),
+        2,
+        "one for growth, and one because the relaunch limit follows the target"
+    );
+    // A launch request that yields no machine does not count against the limit.
     fleet.accept(order("refused", "a"));
     fleet.accept(fail("refused", FailureKind::LaunchTimeout));
     assert_eq!(left(&fleet), 2);
@@ -205,9 +203,8 @@ fn machines_that_are_bought_again_have_a_budget() {
     assert_eq!(left(&fleet), 14);
 }
 
-/// Without it a pool that shrinks each evening would run out of budget each morning.
 #[test]
-fn what_a_pool_gives_back_it_may_grow_by_again() {
+fn scale_down_restores_the_growth_allowance() {
     let mut fleet = fleet();
     scale(&mut fleet, 2);
     for id in ["i1", "i2"] {

@@ -1,4 +1,4 @@
-//! Steps of random histories that need level 1: its kinds of proposals, and its fields in older kinds.
+//! Generates level 1 proposals, and level 1 fields of older proposals, for random histories.
 
 use navarch_proto::fleet::{
     ActivateSpare, Budget, CreateToken, ForgetNodeSecret, HoldScaleDown, PoolSpec,
@@ -9,7 +9,7 @@ use prost::bytes::Bytes;
 
 use super::harness::Fleet;
 
-/// The proposal of a verb from 0 to 9, about a node and a pool.
+/// Builds the proposal for a verb from 0 to 9, for the given node and pool.
 pub(super) fn kind(
     verb: u8,
     [one, two, three]: [u8; 3],
@@ -59,7 +59,7 @@ pub(super) fn kind(
     }
 }
 
-/// One of two hashes, so that they meet.
+/// Returns one of only two hashes, so that generated secrets often match.
 fn secret(number: u8) -> Bytes {
     vec![number % 2; 32].into()
 }

@@ -1,4 +1,4 @@
-//! The level of the group, and what is new with each.
+//! Tests of feature levels and the behavior that each adds.
 
 use navarch_proto::{
     api::DecidingEvent,
@@ -21,9 +21,8 @@ fn pause(until_ms: u64) -> Kind {
     Kind::PausePool(PausePool { pool, paused: true, until_ms, ..PausePool::default() })
 }
 
-/// Without it the group could go back below entries that it holds, or pass over the rules of a release.
 #[test]
-fn the_level_rises_by_one_and_never_falls() {
+fn level_increases_by_one_and_never_decreases() {
     let mut fleet = Fleet::configured();
     assert_eq!(fleet.state.level(), 0);
     fleet.accept(raise(1));
@@ -33,26 +32,23 @@ fn the_level_rises_by_one_and_never_falls() {
     assert!(fleet.kinds_since(0).contains(&"level-raised".to_owned()));
 }
 
-/// Without it a replica of this build would go on by its own rules in a group that has left them behind.
 #[test]
-fn a_level_that_is_not_known_stops_the_replica() {
+fn unsupported_level_is_an_apply_fault() {
     let mut fleet = Fleet::configured();
     let envelope = fleet.envelope(raise(HIGHEST_LEVEL + 1));
     let applied = fleet.state.apply(fleet.index, &envelope.encode_to_vec());
     assert_eq!(applied, Err(ApplyFault::UnknownProposal { index: fleet.index }));
 }
 
-/// Without it replicas of the release before could not read the snapshot of a group that they belong to, or would read
-/// one whose rules they do not know.
 #[test]
-fn a_snapshot_has_the_oldest_format_that_holds_it() {
+fn snapshot_uses_the_oldest_format_that_represents_the_state() {
     let mut fleet = Fleet::configured();
     let format = |state: &FleetState| {
         let mut bytes = Vec::new();
         state.write_snapshot(&mut bytes).unwrap();
         let read = FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
         assert_eq!((read.level(), read.hash()), (state.level(), state.hash()));
-        // The length of the first item, its tag and length, then the header's first field.
+        // The format number is the header's first field, after the item's length and tag bytes.
         bytes.iter().position(|byte| *byte == 0x08).map(|place| bytes[place + 1])
     };
     assert_eq!(format(&fleet.state), Some(1));
@@ -62,9 +58,8 @@ fn a_snapshot_has_the_oldest_format_that_holds_it() {
     assert_eq!(format(&fleet.state), Some(3));
 }
 
-/// Without it a field that replicas of the release before drop could enter the log, and their states would differ.
 #[test]
-fn new_fields_need_a_level() {
+fn proposals_with_new_fields_require_a_higher_level() {
     assert_eq!([required_level(&pause(0)), required_level(&pause(1))], [0, 1]);
     assert_eq!([required_level(&raise(1)), required_level(&raise(2))], [0, 1]);
     let scale = |reason: &str| {
@@ -82,9 +77,8 @@ fn new_fields_need_a_level() {
     assert_eq!([required_level(&apply("")), required_level(&apply("a: 1 -> 2"))], [0, 1]);
 }
 
-/// Without it a forgotten pause would last for ever, or one that an operator has changed meanwhile be ended.
 #[test]
-fn a_pause_has_an_end() {
+fn pause_stores_its_expiry_and_rejects_a_stale_resume() {
     let mut fleet = Fleet::configured();
     let until_ms = fleet.now_ms + 1_000;
     fleet.accept(pause(until_ms));
@@ -99,13 +93,11 @@ fn a_pause_has_an_end() {
     assert_eq!(fleet.state.pool("a").unwrap().paused_until, None);
     assert_eq!(fleet.reject(resume), RejectionCode::Stale);
     fleet.advance(2_000);
-    assert_eq!(fleet.reject(pause(until_ms)), RejectionCode::Invalid, "it is over");
+    assert_eq!(fleet.reject(pause(until_ms)), RejectionCode::Invalid, "the expiry is in the past");
 }
 
-/// Without it a node that an operator keeps would lose its work all the same, or replicas of the release before would come to
-/// another state.
 #[test]
-fn a_cordon_ends_a_drain_from_level_1_on() {
+fn cordon_cancels_a_drain_from_level_1() {
     for (level, expected) in [(0, "draining"), (1, "cordoned")] {
         let mut fleet = Fleet::configured();
         fleet.accept(register_plain("n"));
@@ -120,9 +112,8 @@ fn a_cordon_ends_a_drain_from_level_1_on() {
     }
 }
 
-/// Without it the journal would say that a configuration changed and not what, or tell of changes that another one undid.
 #[test]
-fn an_applied_file_says_what_it_changed() {
+fn spec_applied_event_lists_changes_unless_the_diff_is_stale() {
     let mut fleet = Fleet::configured();
     fleet.accept(raise(1));
     let mut apply = |max_nodes: u32, compared_revision: u64| {
@@ -140,13 +131,13 @@ fn an_applied_file_says_what_it_changed() {
             .map(|event| event.reason.clone());
         (applied, fleet.state.spec_revision())
     };
-    let (told, revision) = apply(50, 1);
-    assert_eq!(told.as_deref(), Some("max_nodes: 50"));
+    let (logged, revision) = apply(50, 1);
+    assert_eq!(logged.as_deref(), Some("max_nodes: 50"));
     assert_eq!(apply(51, revision - 1).0.as_deref(), Some(""));
 }
 
 #[test]
-fn the_boot_timeout_and_boot_records_need_level_2() {
+fn boot_timeout_and_boot_records_require_level_2() {
     let settings = Settings { boot_timeout_ms: 1, ..Settings::default() };
     let spec = FleetSpec { settings: Some(settings), ..FleetSpec::default() };
     let apply = Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() });

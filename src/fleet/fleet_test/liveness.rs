@@ -1,4 +1,4 @@
-//! Liveness: digests, losses, and their end.
+//! Tests of heartbeat digests, and of declaring and clearing node loss.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -20,9 +20,8 @@ fn digest(at_ms: u64, numbers: &[u32], ages_ms: &[u32], utilization: &[u8]) -> K
     })
 }
 
-/// Digests that went back in time, or wrote under a forgotten node's number, would fake silence or life.
 #[test]
-fn digests_only_move_forward() {
+fn digest_only_advances_last_seen_of_known_nodes() {
     let mut fleet = fleet_with_node();
     let seen = |fleet: &Fleet| {
         let seen = fleet.state.last_seen(crate::NodeNumber(1))?;
@@ -49,43 +48,45 @@ fn digests_only_move_forward() {
     fleet.check_indexes();
 }
 
-/// A node that beat while its loss was on its way through the log must not be lost.
 #[test]
-fn a_loss_is_refused_if_anything_moved() {
+fn declare_lost_is_stale_after_a_heartbeat_or_node_change() {
     let mut fleet = fleet_with_node();
-    let looked = declare_lost(&fleet);
+    let planned = declare_lost(&fleet);
     fleet.accept(digest(START_MS, &[1], &[0], &[]));
-    assert_eq!(fleet.reject(Kind::DeclareLost(looked)), RejectionCode::Stale);
-    let looked = declare_lost(&fleet);
+    assert_eq!(fleet.reject(Kind::DeclareLost(planned)), RejectionCode::Stale);
+    let planned = declare_lost(&fleet);
     fleet.accept(cordon());
-    assert_eq!(fleet.reject(Kind::DeclareLost(looked)), RejectionCode::Stale);
+    assert_eq!(fleet.reject(Kind::DeclareLost(planned)), RejectionCode::Stale);
     fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
     let node = fleet.state.node("n").unwrap();
     assert_eq!(
         (node.status(), node.health_status()),
         (NodeStatus::Unhealthy, HealthStatus::Unhealthy)
     );
-    assert_eq!(node.health.verdict, HealthStatus::Unknown, "losing is not unhealthiness");
-    assert_eq!(fleet.state.nodes_wanting_attention().count(), 1);
+    assert_eq!(
+        node.health.verdict,
+        HealthStatus::Unknown,
+        "loss does not change the health verdict"
+    );
+    assert_eq!(fleet.state.inactive_nodes().count(), 1);
 }
 
-/// A blip must heal by itself, but not by the heartbeat that the loss already knew of.
 #[test]
-fn a_later_heartbeat_clears_the_loss() {
+fn only_a_newer_heartbeat_clears_node_loss() {
     let mut fleet = fleet_with_node();
     fleet.accept(digest(START_MS, &[1], &[0], &[]));
     fleet.advance(90_000);
     fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
     let clear = |seen_ms| Kind::ClearLost(ClearLost { node_id: "n".to_owned(), seen_ms });
     assert_eq!(fleet.reject(clear(START_MS)), RejectionCode::Stale);
-    // The heartbeat was on its way while the loss was declared.
+    // This heartbeat was in flight when the node was declared lost.
     fleet.accept(clear(START_MS + 89_999));
     let node = fleet.state.node("n").unwrap();
     assert_eq!((node.status(), &node.liveness), (NodeStatus::Active, &Liveness::Beating));
     let seen = fleet.state.last_seen(node.number).unwrap();
     assert_eq!(seen.at.as_ms(), START_MS + 89_999);
     let applied = fleet.apply(clear(START_MS + 90_000));
-    assert!(applied.events.is_empty(), "clearing twice is no news");
+    assert!(applied.events.is_empty(), "a second ClearLost emits no event");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Which node is which machine, from level 1 on.
+//! Tests of how nodes are matched to machines from level 1 on.
 
 use navarch_proto::{
     api::{DecidingEvent, GpuIncidentKind, HealthStatus, NodeStatus},
@@ -10,7 +10,7 @@ use super::{
         Fleet, apply_spec, node_request, order, pool_spec, purchase, register, register_plain,
         spec, verdict,
     },
-    instances::{fail, give_up, gone, instance_of, state_of, terminate},
+    instances::{fail, fail_for_node, gone, instance_of, state_of, terminate},
 };
 use crate::{GPU_DRIVER_CHECK, InstanceState};
 
@@ -32,15 +32,14 @@ fn register_at(node: &str, provider: &str, gpus: usize) -> Kind {
     Kind::RegisterNode(RegisterNode { request: Some(request), ..RegisterNode::default() })
 }
 
-/// Without it a healthy machine whose agent names another provider is ended and bought again without end.
 #[test]
-fn a_machine_is_joined_by_its_id() {
+fn node_joins_by_machine_id_despite_provider_mismatch_from_level_1() {
     for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
-        for bought_first in [true, false] {
+        for launched_first in [true, false] {
             let mut fleet = fleet(level);
             fleet.accept(order("i1", "a"));
             let mut steps = [purchase("i1", "m1"), register_at("m1", "gcp", 8)];
-            if !bought_first {
+            if !launched_first {
                 steps.reverse();
             }
             steps.into_iter().for_each(|step| drop(fleet.accept(step)));
@@ -50,9 +49,8 @@ fn a_machine_is_joined_by_its_id() {
     }
 }
 
-/// Without it a rack that hands out an id again sells a machine that is refused, ended and bought again.
 #[test]
-fn an_id_that_comes_back_is_a_new_node() {
+fn reused_machine_id_registers_as_a_new_node() {
     let mut fleet = fleet(1);
     fleet.accept(order("i1", "a"));
     fleet.accept(purchase("i1", "rack-1"));
@@ -70,9 +68,8 @@ fn an_id_that_comes_back_is_a_new_node() {
     fleet.check_indexes();
 }
 
-/// Without it a machine that is paid for in full and lacks a GPU fails every job that asks for all of them.
 #[test]
-fn a_machine_with_fewer_gpus_than_were_sold_is_unhealthy() {
+fn machine_with_fewer_gpus_than_expected_is_unhealthy() {
     for (found, unhealthy) in [(8, false), (7, true), (0, false)] {
         let mut fleet = fleet(1);
         fleet.accept(order("i1", "a"));
@@ -110,9 +107,9 @@ fn failed_driver_quarantines_no_gpus_from_level_2() {
     }
 }
 
-/// Without it one broken node of agents that make UUIDs up would have every new machine refused for a week.
+/// Some agents report made-up UUIDs. One broken node must not block all new machines for a week.
 #[test]
-fn a_gpu_that_several_nodes_have_identifies_none() {
+fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_level_1() {
     for (level, expected) in [(0, InstanceState::Failed), (1, InstanceState::Running)] {
         let mut fleet = fleet(level);
         for id in ["i1", "i2", "i3"] {
@@ -122,16 +119,15 @@ fn a_gpu_that_several_nodes_have_identifies_none() {
             fleet.accept(purchase(id, id));
             fleet.accept(register_plain(id));
         }
-        give_up(&mut fleet, "i1", FailureKind::NodeUnhealthy);
+        fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
         fleet.accept(purchase("i3", "i3"));
         fleet.accept(register_plain("i3"));
         assert_eq!(state_of(&fleet, "i3"), expected, "level {level}");
     }
 }
 
-/// Without it whoever has one machine could have the GPUs of any other refused for a week, or repaired for nothing.
 #[test]
-fn a_node_harms_no_gpu_of_another_by_claiming_it() {
+fn node_reporting_another_nodes_gpu_cannot_quarantine_it() {
     let mut fleet = fleet(1);
     let named = |node: &str| {
         let mut request = node_request(node, &[]);
@@ -139,7 +135,7 @@ fn a_node_harms_no_gpu_of_another_by_claiming_it() {
         request.gpus[0].uuid = "GPU-victim".to_owned();
         register(request, "")
     };
-    // More nodes than anybody would look through, by names between the two.
+    // Over a thousand nodes sort between the two, so a bounded scan would miss the shared GPU.
     for number in 0..1_100 {
         fleet.accept(register_at(&format!("n{number}"), "cloud", 0));
     }
@@ -148,27 +144,30 @@ fn a_node_harms_no_gpu_of_another_by_claiming_it() {
         fleet.accept(purchase(id, node));
         fleet.accept(named(node));
     }
-    fall_ill(&mut fleet, "a-liar");
-    give_up(&mut fleet, "i2", FailureKind::NodeUnhealthy);
+    report_gpu_fault(&mut fleet, "a-liar");
+    fail_for_node(&mut fleet, "i2", FailureKind::NodeUnhealthy);
     assert!(fleet.state.gpu_record("GPU-victim").is_none());
-    assert!(fleet.state.gpu_record("a-liar").is_some(), "what it said is kept under its own name");
+    assert!(
+        fleet.state.gpu_record("a-liar").is_some(),
+        "the incident is recorded under the reporting node's id"
+    );
     assert_eq!(fleet.state.given_up_gpus().count(), 0);
     fleet.check_indexes();
 
-    // The liar is gone: what the victim says of its GPU counts, also once the GPU is in another machine.
+    // With the false claimant terminated, the owner's reports count, even after the GPU moves.
     fleet.accept(terminate("i2"));
     fleet.accept(gone("i2"));
-    fall_ill(&mut fleet, "z-victim");
+    report_gpu_fault(&mut fleet, "z-victim");
     fleet.accept(register_at("z-victim", "cloud", 0));
     fleet.accept(named("n1"));
     let record = fleet.state.gpu_record("GPU-victim").unwrap();
-    let told: Vec<_> = record.incidents().iter().map(|one| (one.kind, &*one.node_id)).collect();
-    assert_eq!(told, [(GpuIncidentKind::Unhealthy, "z-victim"), (GpuIncidentKind::Moved, "n1")]);
+    let history: Vec<_> = record.incidents().iter().map(|one| (one.kind, &*one.node_id)).collect();
+    assert_eq!(history, [(GpuIncidentKind::Unhealthy, "z-victim"), (GpuIncidentKind::Moved, "n1")]);
     fleet.check_indexes();
 }
 
-/// A verdict on the first GPU of a node.
-fn fall_ill(fleet: &mut Fleet, node: &str) {
+/// Records an unhealthy verdict for the node's first GPU.
+fn report_gpu_fault(fleet: &mut Fleet, node: &str) {
     let node_incarnation = fleet.state.node(node).unwrap().incarnation;
     let event = DecidingEvent { gpu_uuid: "GPU-victim".to_owned(), ..DecidingEvent::default() };
     let verdict = verdict(node, HealthStatus::Unknown, HealthStatus::Unhealthy);

@@ -1,16 +1,17 @@
-//! What a node costs.
+//! Tests of per-node memory use.
 
 use std::{mem::size_of, sync::Arc};
 
 use super::harness::{Fleet, node_request, register};
 use crate::{Instance, LastSeen, Node, NodeId, NodeNumber};
 
-/// A leaf of a persistent map is never less than half full: each entry costs at most twice its size.
+/// A leaf of a persistent map is never less than half full: each entry costs at most twice its
+/// size.
 const MAP_FACTOR: usize = 2;
 
 /// 130,000 nodes of 8 GPUs must fit in 4 KiB each, their events included.
 #[test]
-fn a_node_fits_its_budget() {
+fn node_with_8_gpus_uses_under_3_kib() {
     let mut fleet = Fleet::configured();
     let request_id = "0190a6f0-0000-7000-8000-000000000000";
     let id = "i-0123456789abcdef0";
@@ -30,9 +31,8 @@ fn a_node_fits_its_budget() {
     assert!(total < 3 * 1024, "{record} + {texts} + {MAP_FACTOR} * {maps} + {instance} = {total}");
 }
 
-/// Repeated texts must be one, or the fleet pays for them node by node.
 #[test]
-fn repeated_texts_are_shared() {
+fn repeated_node_strings_are_interned() {
     let mut fleet = Fleet::configured();
     for id in ["n1", "n2"] {
         fleet.accept(register(node_request(id, &[("pool", "a")]), ""));

@@ -1,4 +1,4 @@
-//! Logs and snapshots that nobody wrote: histories of the property test, with what is in them changed.
+//! Fuzz tests that mutate logs and snapshots from the property test's generator.
 
 use std::io;
 
@@ -15,14 +15,14 @@ use super::{
 };
 use crate::{Applied, ApplyFault, FleetState};
 
-/// Entries of a log, one after another from index 1.
+/// A log's entries, starting at index 1.
 #[derive(Clone, PartialEq, Message)]
 struct Log {
     #[prost(bytes = "bytes", repeated, tag = "1")]
     entries: Vec<Bytes>,
 }
 
-/// Histories as [`Step`]s make them, with the first entries. Every other one is at level 1.
+/// Generates logs of [`Step`]s after the setup entries. Every other log is at level 1.
 fn logs(count: usize, steps: usize) -> Vec<(Log, FleetState)> {
     let mut runner = TestRunner::deterministic();
     let history = prop::collection::vec(step(), steps);
@@ -45,7 +45,8 @@ fn logs(count: usize, steps: usize) -> Vec<(Log, FleetState)> {
     (0..count).map(log).collect()
 }
 
-/// What each entry came to. One that is refused, or not understood, has left the records as they were.
+/// Replays a log and returns each outcome. Asserts that rejected and faulty entries change no
+/// record.
 fn replay(log: &Log) -> (FleetState, Vec<Result<Applied, ApplyFault>>) {
     let mut state = FleetState::default();
     let mut outcomes = Vec::new();
@@ -63,7 +64,7 @@ fn replay(log: &Log) -> (FleetState, Vec<Result<Applied, ApplyFault>>) {
 }
 
 fn restored(bytes: &[u8]) -> FleetState {
-    FleetState::read_snapshot(&mut &*bytes).expect("what was written is read")
+    FleetState::read_snapshot(&mut &*bytes).expect("a written snapshot must be readable")
 }
 
 fn written(state: &FleetState) -> Vec<u8> {
@@ -72,9 +73,8 @@ fn written(state: &FleetState) -> Vec<u8> {
     bytes
 }
 
-/// Without it one entry could end every replica at the same index for good, or make them differ.
 #[test]
-fn fuzz_entries_are_applied_or_refused_alike() {
+fn fuzz_mutated_log_replays_deterministically_without_panic() {
     let target = Target::message("fleet-log").cases(250);
     let seeds = logs(24, 30).into_iter().map(|(log, _)| log.encode_to_vec());
     seeds.fold(target, Target::seed).check(|input| {
@@ -91,10 +91,9 @@ fn fuzz_entries_are_applied_or_refused_alike() {
     });
 }
 
-/// Without it a damaged snapshot could end the replica that reads it, or become a state that no log leads to.
 #[test]
-fn fuzz_snapshots_are_read_or_refused() {
-    // A snapshot is its items, each behind its length: as fields of a message they are changed one by one.
+fn fuzz_mutated_snapshot_is_rejected_or_restores_consistently() {
+    // Wrapping the snapshot's items in a message lets the fuzzer mutate each item separately.
     let items = |state: &FleetState| {
         let (bytes, mut log) = (written(state), Log::default());
         let mut rest = Bytes::from(bytes);

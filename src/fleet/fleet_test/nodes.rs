@@ -1,4 +1,4 @@
-//! Nodes: registration, the three facts, loss.
+//! Tests of node registration, scheduling state, health and liveness.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -22,7 +22,7 @@ fn drain() -> Kind {
     Kind::DrainNode(DrainNode { node_id: "n".to_owned(), ..DrainNode::default() })
 }
 
-fn judged(checks: HealthStatus, events: HealthStatus) -> Kind {
+fn record_verdict(checks: HealthStatus, events: HealthStatus) -> Kind {
     Kind::RecordVerdict(verdict("n", checks, events))
 }
 
@@ -43,12 +43,12 @@ pub(super) fn fleet_with_node() -> Fleet {
     fleet
 }
 
-/// The original made every node active again when its agent restarted.
+/// The Go implementation reset a node to active when its agent restarted.
 #[test]
-fn registration_keeps_all_three_facts() {
+fn reregistration_keeps_scheduling_state_health_and_liveness() {
     let mut fleet = fleet_with_node();
     fleet.accept(cordon());
-    fleet.accept(judged(HealthStatus::Unknown, HealthStatus::Unhealthy));
+    fleet.accept(record_verdict(HealthStatus::Unknown, HealthStatus::Unhealthy));
     fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
     let before = fleet.state.node("n").unwrap().clone();
     let accepted = fleet.accept(register(node_request("n", &[("pool", "a")]), "again"));
@@ -61,9 +61,8 @@ fn registration_keeps_all_three_facts() {
     fleet.check_indexes();
 }
 
-/// Operators rely on who may be uncordoned, and on what that clears.
 #[test]
-fn uncordon_lifts_cordon_drain_and_latch() {
+fn uncordon_clears_cordon_drain_and_latched_verdict() {
     let mut fleet = fleet_with_node();
     assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
     for step in [cordon(), drain()] {
@@ -72,22 +71,21 @@ fn uncordon_lifts_cordon_drain_and_latch() {
         assert_eq!(fleet.status("n"), NodeStatus::Active);
     }
     fleet.accept(cordon());
-    fleet.accept(judged(HealthStatus::Unhealthy, HealthStatus::Unknown));
+    fleet.accept(record_verdict(HealthStatus::Unhealthy, HealthStatus::Unknown));
     assert_eq!(fleet.status("n"), NodeStatus::Unhealthy);
-    fleet.accept(judged(HealthStatus::Healthy, HealthStatus::Healthy));
+    fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
     assert_eq!(fleet.status("n"), NodeStatus::Unhealthy, "latched");
     fleet.accept(uncordon());
     let node = fleet.state.node("n").unwrap();
     assert_eq!(node.status(), NodeStatus::Active);
     assert_eq!(node.health, crate::Health::default());
-    // A silent node is not helped by it.
+    // Uncordon does not apply to a node that is only lost.
     fleet.accept(Kind::DeclareLost(declare_lost(&fleet)));
     assert_eq!(fleet.reject(uncordon()), RejectionCode::Precondition);
 }
 
-/// A drain must come back the way it went when the workload system says no, and only then.
 #[test]
-fn drains_are_accepted_refused_and_finished() {
+fn drain_can_be_accepted_refused_or_finished_at_current_revision() {
     let mut fleet = fleet_with_node();
     fleet.accept(cordon());
     let revision = fleet.accept(drain()).revision;
@@ -114,10 +112,8 @@ fn drains_are_accepted_refused_and_finished() {
     assert_eq!(fleet.reject(refuse(0)), RejectionCode::Precondition);
 }
 
-/// Without it a report whose answer was lost, and that was sent again, would replace a machine at half the
-/// configured count.
 #[test]
-fn a_repeated_report_counts_once() {
+fn retried_health_report_counts_once() {
     let mut fleet = fleet_with_node();
     let unhealthy = verdict("n", HealthStatus::Unhealthy, HealthStatus::Unknown);
     let reported = |id: &str| {
@@ -129,9 +125,8 @@ fn a_repeated_report_counts_once() {
     }
 }
 
-/// Two judges with different policies, or a judge of a node that was reinstalled since, must not both win.
 #[test]
-fn stale_verdicts_are_judged_again() {
+fn verdict_for_old_policy_or_node_incarnation_is_stale() {
     let mut fleet = fleet_with_node();
     let healthy = verdict("n", HealthStatus::Healthy, HealthStatus::Healthy);
     let old_policy = RecordVerdict { policy_revision: 1, ..healthy.clone() };
@@ -151,26 +146,24 @@ fn stale_verdicts_are_judged_again() {
     assert_eq!(fleet.reject(Kind::RecordVerdict(healthy)), RejectionCode::Stale);
 }
 
-/// 130,000 healthy reports a minute must leave the journal readable.
 #[test]
-fn a_report_that_changes_nothing_is_no_event() {
+fn unchanged_health_report_emits_no_event() {
     let mut fleet = fleet_with_node();
-    fleet.accept(judged(HealthStatus::Healthy, HealthStatus::Healthy));
+    fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
     let revision = fleet.state.node("n").unwrap().revision;
-    let applied = fleet.apply(judged(HealthStatus::Healthy, HealthStatus::Healthy));
+    let applied = fleet.apply(record_verdict(HealthStatus::Healthy, HealthStatus::Healthy));
     assert!(applied.events.is_empty());
     assert_eq!(fleet.state.node("n").unwrap().revision, revision);
-    // Counts go on after an event, without a word.
-    fleet.accept(judged(HealthStatus::Unknown, HealthStatus::Unhealthy));
-    fleet.accept(judged(HealthStatus::Healthy, HealthStatus::Unknown));
-    let applied = fleet.apply(judged(HealthStatus::Healthy, HealthStatus::Unknown));
+    // After an unhealthy event, the report count increases without further events.
+    fleet.accept(record_verdict(HealthStatus::Unknown, HealthStatus::Unhealthy));
+    fleet.accept(record_verdict(HealthStatus::Healthy, HealthStatus::Unknown));
+    let applied = fleet.apply(record_verdict(HealthStatus::Healthy, HealthStatus::Unknown));
     assert!(applied.events.is_empty());
     assert_eq!(fleet.state.node("n").unwrap().health.unhealthy_reports, 3);
 }
 
-/// Forgetting a node under which a machine runs would leave the machine to nobody.
 #[test]
-fn only_standalone_nodes_are_forgotten() {
+fn node_with_an_instance_cannot_be_forgotten() {
     let mut fleet = Fleet::configured();
     fleet.accept(super::harness::order("i1", "a"));
     fleet.accept(super::harness::purchase("i1", "m1"));

@@ -1,4 +1,4 @@
-//! What is told of pools from outside.
+//! Tests of metrics that external systems push for pools.
 
 use navarch_proto::fleet::{
     DropExpired, FleetSpec, RecordPoolMetrics, RejectionCode, proposal::Kind,
@@ -9,23 +9,22 @@ use crate::{FleetState, PoolMetrics};
 
 const MINUTE_MS: u64 = 60_000;
 
-fn told(pool: &str) -> RecordPoolMetrics {
+fn empty_report(pool: &str) -> RecordPoolMetrics {
     RecordPoolMetrics { pool: pool.to_owned(), ..RecordPoolMetrics::default() }
 }
 
 fn depth(queue_depth: u32, ttl_ms: u64) -> Kind {
     let queue_depth = Some(queue_depth);
-    Kind::RecordPoolMetrics(RecordPoolMetrics { queue_depth, ttl_ms, ..told("a") })
+    Kind::RecordPoolMetrics(RecordPoolMetrics { queue_depth, ttl_ms, ..empty_report("a") })
 }
 
 fn utilization(percent: f64, ttl_ms: u64) -> Kind {
     let utilization = Some(percent);
-    Kind::RecordPoolMetrics(RecordPoolMetrics { utilization, ttl_ms, ..told("a") })
+    Kind::RecordPoolMetrics(RecordPoolMetrics { utilization, ttl_ms, ..empty_report("a") })
 }
 
-/// Without it the system that tells the queue would wipe what another one tells of the GPUs.
 #[test]
-fn each_figure_holds_by_itself() {
+fn each_pool_metric_is_updated_independently() {
     let mut fleet = Fleet::configured();
     let before = fleet.state.last_event_index();
     let first = fleet.now_ms;
@@ -36,36 +35,38 @@ fn each_figure_holds_by_itself() {
     fleet.accept(depth(0, MINUTE_MS));
     let metrics = fleet.state.pool_metrics("a");
     let queue = metrics.queue_depth.unwrap();
-    assert_eq!((queue.value, queue.at.as_ms()), (0, fleet.now_ms), "the last report holds");
+    assert_eq!((queue.value, queue.at.as_ms()), (0, fleet.now_ms), "the last report wins");
     let gpus = metrics.utilization.unwrap();
     assert_eq!((gpus.value, gpus.at.as_ms()), (55.5, first + MINUTE_MS));
     assert_eq!(
         (metrics.pending_jobs, fleet.state.pool_metrics("b")),
         (None, PoolMetrics::default())
     );
-    assert_eq!(
-        fleet.state.last_event_index(),
-        before,
-        "no journal of what comes every few seconds"
-    );
+    assert_eq!(fleet.state.last_event_index(), before, "metric reports emit no events");
 }
 
-/// Without it a wrong unit or a slip would scale a fleet, or be kept for a pool that nobody has.
 #[test]
-fn what_can_be_no_figure_is_refused() {
+fn invalid_pool_metrics_are_rejected() {
     let mut fleet = Fleet::configured();
     for (report, expected) in [
-        (told("a"), "holds no figure"),
-        (RecordPoolMetrics { utilization: Some(f64::NAN), ..told("a") }, "utilization is NaN"),
-        (RecordPoolMetrics { utilization: Some(-0.1), ..told("a") }, "utilization is -0.1"),
-        (RecordPoolMetrics { utilization: Some(100.1), ..told("a") }, "0 to 100"),
-        (RecordPoolMetrics { utilization: Some(f64::INFINITY), ..told("a") }, "is inf"),
+        (empty_report("a"), "holds no figure"),
         (
-            RecordPoolMetrics { pending_jobs: Some(3), queue_depth: Some(2), ..told("a") },
+            RecordPoolMetrics { utilization: Some(f64::NAN), ..empty_report("a") },
+            "utilization is NaN",
+        ),
+        (RecordPoolMetrics { utilization: Some(-0.1), ..empty_report("a") }, "utilization is -0.1"),
+        (RecordPoolMetrics { utilization: Some(100.1), ..empty_report("a") }, "0 to 100"),
+        (RecordPoolMetrics { utilization: Some(f64::INFINITY), ..empty_report("a") }, "is inf"),
+        (
+            RecordPoolMetrics { pending_jobs: Some(3), queue_depth: Some(2), ..empty_report("a") },
             "queue_depth, 2, is below pending_jobs, 3",
         ),
         (
-            RecordPoolMetrics { pending_jobs: Some(3), ttl_ms: 60 * MINUTE_MS + 1, ..told("a") },
+            RecordPoolMetrics {
+                pending_jobs: Some(3),
+                ttl_ms: 60 * MINUTE_MS + 1,
+                ..empty_report("a")
+            },
             "the limit is 3600000",
         ),
     ] {
@@ -73,13 +74,12 @@ fn what_can_be_no_figure_is_refused() {
         assert_eq!(rejection.code(), RejectionCode::Invalid, "{expected}");
         assert!(rejection.message.contains(expected), "{expected}: {}", rejection.message);
     }
-    let unknown = RecordPoolMetrics { queue_depth: Some(1), ..told("c") };
+    let unknown = RecordPoolMetrics { queue_depth: Some(1), ..empty_report("c") };
     assert_eq!(fleet.reject(Kind::RecordPoolMetrics(unknown)), RejectionCode::NotFound);
 }
 
-/// Without it a system that fell silent would steer a pool for ever, or its records pile up.
 #[test]
-fn figures_expire_by_log_time() {
+fn pool_metrics_expire_by_log_time() {
     let mut fleet = Fleet::configured();
     let drop_expired = || Kind::DropExpired(DropExpired {});
     fleet.accept(depth(70, 0));
@@ -100,10 +100,8 @@ fn figures_expire_by_log_time() {
     assert_eq!(fleet.state.next_drop(), None);
 }
 
-/// Without it a failover would hold every pool until its figures are reported again, and a pool that comes
-/// back under an old name would be scaled by the figures of its predecessor.
 #[test]
-fn figures_outlive_the_replica_but_not_their_pool() {
+fn pool_metrics_survive_a_snapshot_but_not_pool_removal() {
     let mut fleet = Fleet::configured();
     fleet.accept(depth(70, 0));
     let mut snapshot = Vec::new();

@@ -23,9 +23,8 @@ fn decide(target: u32, reason: &str, pool_revision: u64) -> SetPoolTarget {
     }
 }
 
-/// Whoever scales by hand must get the target, within the limits, and the time without the autoscaler.
 #[test]
-fn operators_scale_within_limits() {
+fn manual_scale_sets_target_and_hold_within_pool_limits() {
     let mut fleet = Fleet::configured();
     assert_eq!(fleet.state.pool("a").unwrap().target, 1, "the minimum");
     fleet.accept(scale(3, 99));
@@ -43,9 +42,8 @@ fn operators_scale_within_limits() {
     assert_eq!(fleet.reject(Kind::ScalePool(unknown)), RejectionCode::NotFound);
 }
 
-/// An autoscaler that decided on old figures must decide again, and its reasons must be readable.
 #[test]
-fn decisions_carry_revision_reason_and_cooldown() {
+fn autoscaler_decision_checks_revision_logs_reason_and_starts_cooldown() {
     let mut fleet = Fleet::configured();
     let before = fleet.state.last_event_index();
     let revision = fleet.accept(Kind::SetPoolTarget(decide(2, "busy", 1))).revision;
@@ -63,9 +61,8 @@ fn decisions_carry_revision_reason_and_cooldown() {
     assert_eq!([pool.cooldown.up, pool.cooldown.down].map(|at| at.unwrap().as_ms()), [until; 2]);
 }
 
-/// Without it a pool that may grow fast and shrink slowly would do both alike, or an event would not say which waits.
 #[test]
-fn up_and_down_cool_down_by_themselves() {
+fn scale_up_and_scale_down_cooldowns_are_independent() {
     let mut fleet = Fleet::configured();
     let scale_up_cooldown_ms = Some(60_000);
     let mut pools = spec().pools;
@@ -78,10 +75,10 @@ fn up_and_down_cool_down_by_themselves() {
     let (up, down) = (fleet.now_ms + 60_000, fleet.now_ms + 300_000);
     assert_eq!([pool.cooldown.up, pool.cooldown.down].map(|at| at.unwrap().as_ms()), [up, down]);
     let last = fleet.state.events_since(0, usize::MAX).last().unwrap();
-    let told: Vec<_> =
+    let fields: Vec<_> =
         last.changes.iter().map(|one| (one.field.as_str(), one.after.clone())).collect();
     assert_eq!(
-        told[1..],
+        fields[1..],
         [("scale_up_after_ms", up.to_string()), ("scale_down_after_ms", down.to_string())]
     );
     let mut bytes = Vec::new();
@@ -92,9 +89,8 @@ fn up_and_down_cool_down_by_themselves() {
     assert_eq!(info.cooldown_until, info.scale_up_after, "the earlier one");
 }
 
-/// Why nothing is bought must be visible, and said once.
 #[test]
-fn holds_are_told_once() {
+fn repeated_pool_hold_and_release_are_logged_once() {
     let mut fleet = Fleet::configured();
     let before = fleet.state.last_event_index();
     for reason in ["no capacity", "no capacity", "", ""] {
@@ -104,9 +100,8 @@ fn holds_are_told_once() {
     assert_eq!(fleet.kinds_since(before), ["pool-held", "pool-released"]);
 }
 
-/// A file of the first start must seed, and never take back what operators changed since.
 #[test]
-fn only_if_unset_seeds_once() {
+fn only_if_unset_applies_only_the_first_configuration() {
     let mut fleet = Fleet::empty();
     let seed = || {
         let spec = Some(spec());
@@ -128,9 +123,8 @@ fn only_if_unset_seeds_once() {
     );
 }
 
-/// A new file must not throw away targets, nor leave one outside its limits.
 #[test]
-fn known_pools_keep_their_target_within_the_new_limits() {
+fn new_configuration_keeps_pool_targets_clamped_to_new_limits() {
     let mut fleet = Fleet::configured();
     fleet.accept(scale(3, 0));
     let before = fleet.state.last_event_index();
@@ -150,9 +144,8 @@ fn known_pools_keep_their_target_within_the_new_limits() {
     assert_eq!(fleet.state.policy_revision(), 1, "the same text");
 }
 
-/// A pool or provider that disappears with its machines running leaves a bill that nobody sees.
 #[test]
-fn pools_and_providers_with_machines_stay() {
+fn pool_or_provider_with_instances_cannot_be_removed() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "b"));
     fleet.accept(purchase("i1", "m1"));
@@ -183,9 +176,8 @@ fn refused(fleet: &mut Fleet, spec: FleetSpec, expected: &str) {
     assert!(rejection.message.contains(expected), "{expected}: {}", rejection.message);
 }
 
-/// A file with one mistake must change nothing at all.
 #[test]
-fn a_wrong_pool_is_refused_with_the_whole_file() {
+fn invalid_pool_rejects_the_whole_configuration() {
     let mut fleet = Fleet::configured();
     let mut wrong = |change: fn(&mut PoolSpec), expected: &str| {
         let mut pool = pool_spec("a", 1, 3);
@@ -204,9 +196,8 @@ fn a_wrong_pool_is_refused_with_the_whole_file() {
     wrong(|pool| pool.providers[0].name = "x".to_owned(), "not configured");
 }
 
-/// The rest of the file can be wrong, too.
 #[test]
-fn wrong_settings_and_providers_are_refused() {
+fn invalid_settings_and_providers_are_rejected() {
     let mut fleet = Fleet::configured();
     let nameless = FleetSpec { providers: vec![ProviderSpec::default()], ..spec() };
     refused(&mut fleet, nameless, "provider name is empty");
@@ -217,9 +208,8 @@ fn wrong_settings_and_providers_are_refused() {
     refused(&mut fleet, large, "limit is 4194304");
 }
 
-/// Operators see these figures; a wrong one makes them buy or sell.
 #[test]
-fn pool_info_counts() {
+fn pool_info_reports_instance_and_node_counts() {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
     fleet.accept(order("i2", "a"));

@@ -1,4 +1,4 @@
-//! What holds after every step of every history.
+//! Property tests: invariants that hold after every step of a random history.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ pub(super) fn is_accepted(applied: &Applied) -> bool {
     matches!(applied.outcome.result, Some(OutcomeResult::Accepted(_)))
 }
 
-/// The records' hash: without time, journal and remembered outcomes.
+/// Hashes the state without its log time, event log and stored request outcomes.
 pub(super) fn records(state: &FleetState) -> [u8; 32] {
     let blank = FleetState::default();
     let records = FleetState {
@@ -27,7 +27,7 @@ pub(super) fn records(state: &FleetState) -> [u8; 32] {
     records.hash()
 }
 
-/// Every node's join is known to its instance, and an instance's node that is on record knows it, too.
+/// Asserts that the links between nodes and instances agree in both directions.
 pub(super) fn check_joins(state: &FleetState) {
     for node in state.nodes() {
         if let Some(id) = &node.instance_id {
@@ -43,7 +43,7 @@ pub(super) fn check_joins(state: &FleetState) {
     }
 }
 
-/// A machine that counts one with its replacement has one.
+/// Asserts that every instance being replaced has a live replacement that refers back to it.
 fn check_replacements(state: &FleetState) {
     for instance in state.instances().filter(|instance| instance.is_being_replaced()) {
         let by = instance.replaced_by.as_ref().and_then(|by| state.instance(by.as_str()));
@@ -52,16 +52,17 @@ fn check_replacements(state: &FleetState) {
     }
 }
 
-/// Every machine that is expected to be there can be given back, and what leaves asks for nothing.
+/// Asserts that every machine's provider and pool are still configured, and that retiring pools
+/// have a target of 0.
 fn check_retirement(state: &FleetState) {
-    // The machine of an order that came to nothing may turn up when nothing waits for it any more.
+    // A failed launch may produce a machine after its provider or pool was removed.
     let expected = |one: &&Arc<Instance>| {
         let is_late = &*one.status_message == "its machine turned up late";
         one.is_live() || (one.may_have_machine() && !is_late)
     };
     for instance in state.instances().filter(expected) {
         assert!(state.provider_spec(instance.provider.as_str()).is_some(), "{instance:?}");
-        // An orphan's pool is whatever its label says.
+        // An orphan's pool comes from its label and need not be configured.
         let is_orphan = instance.id.as_str().starts_with('o');
         assert!(is_orphan || state.pool(instance.pool.as_str()).is_some(), "{instance:?}");
     }
@@ -77,9 +78,9 @@ fn check_journal(state: &FleetState, applied: &Applied, last_before: u64) {
     let indexes: Vec<u64> = state.events_since(0, usize::MAX).map(|event| event.index).collect();
     let expected: Vec<u64> = (state.first_event_index()..=state.last_event_index()).collect();
     assert_eq!(indexes, expected, "contiguous");
-    let told: Vec<u64> = applied.events.iter().map(|event| event.index).collect();
+    let returned: Vec<u64> = applied.events.iter().map(|event| event.index).collect();
     let new: Vec<u64> = (last_before + 1..=state.last_event_index()).collect();
-    assert_eq!(told, new, "what apply tells is what the journal gained");
+    assert_eq!(returned, new, "apply returns exactly the events appended to the event log");
 }
 
 fn check_order(fleet: &Fleet, envelope: &Envelope) {
@@ -87,7 +88,7 @@ fn check_order(fleet: &Fleet, envelope: &Envelope) {
     let Some(Kind::RequestInstance(order)) = kind else {
         return;
     };
-    // An answer from memory ordered nothing.
+    // A replayed outcome creates no instance.
     let Some(instance) = fleet.state.instance(&order.instance_id) else {
         return;
     };
@@ -119,22 +120,21 @@ fn run(fleet: &mut Fleet, step: &Step) -> Applied {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Any history that broke one of these would make replicas differ, overspend, or lie about the past.
     #[test]
-    fn histories_keep_the_invariants(
+    fn random_histories_keep_invariants_across_snapshot_and_level_change(
         steps in prop::collection::vec(step(), 1..160),
         cut in 0..160_usize,
         raised_at in prop_oneof![Just(0), 0..200_usize],
     ) {
         let mut fleet = Fleet::configured();
         let mut restored: Option<Fleet> = None;
-        for (place, step) in steps.iter().enumerate() {
-            if place == raised_at {
+        for (position, step) in steps.iter().enumerate() {
+            if position == raised_at {
                 for fleet in std::iter::once(&mut fleet).chain(&mut restored) {
                     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
                 }
             }
-            if place == cut {
+            if position == cut {
                 let mut bytes = Vec::new();
                 fleet.state.write_snapshot(&mut bytes).unwrap();
                 let state = FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
@@ -153,9 +153,8 @@ proptest! {
         }
     }
 
-    /// A foreign or damaged entry must stop the replica in good order, not crash it.
     #[test]
-    fn any_bytes_are_applied_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn arbitrary_entry_bytes_never_panic_and_faults_change_nothing(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let mut fleet = Fleet::configured();
         let before = fleet.state.hash();
         if fleet.state.apply(99, &bytes).is_err() {
@@ -163,9 +162,8 @@ proptest! {
         }
     }
 
-    /// A clone is a view: what is applied afterwards must not show in it.
     #[test]
-    fn views_stand_still(steps in prop::collection::vec(step(), 1..40)) {
+    fn cloned_state_is_unaffected_by_later_entries(steps in prop::collection::vec(step(), 1..40)) {
         let mut fleet = Fleet::configured();
         for step in &steps {
             let view = fleet.state.clone();

@@ -1,4 +1,4 @@
-//! Registration: once a request id, bounded, capped.
+//! Tests of node registration: idempotency, size limits and the node limit.
 
 use navarch_proto::{
     api::RegisterNodeRequest,
@@ -10,9 +10,8 @@ use super::{
     nodes::fleet_with_node,
 };
 
-/// A retried registration that raised the incarnation would make the verdicts in between stale.
 #[test]
-fn one_request_id_raises_the_incarnation_once() {
+fn retried_registration_increments_the_incarnation_once() {
     let mut fleet = Fleet::configured();
     fleet.accept(register(node_request("n", &[]), "id-1"));
     let revision = fleet.state.node("n").unwrap().revision;
@@ -22,15 +21,14 @@ fn one_request_id_raises_the_incarnation_once() {
     assert_eq!(fleet.state.node("n").unwrap().revision, revision);
     fleet.accept(register(node_request("n", &[]), "id-2"));
     assert_eq!(fleet.state.node("n").unwrap().incarnation, 2);
-    // Without an id each call is one of its own.
+    // Calls without a request id are not deduplicated.
     fleet.accept(register_plain("n"));
     fleet.accept(register_plain("n"));
     assert_eq!(fleet.state.node("n").unwrap().incarnation, 4);
 }
 
-/// A try that was held up on its way, while another one of the same call was carried out, comes after later calls.
 #[test]
-fn a_late_try_does_not_undo_what_came_after_it() {
+fn delayed_duplicate_registration_does_not_overwrite_a_newer_one() {
     let mut fleet = Fleet::configured();
     let of_version = |version: &str| node_request("n", &[("version", version)]);
     for (version, request_id) in [("1", "id-1"), ("2", "id-2"), ("3", "id-3")] {
@@ -38,16 +36,15 @@ fn a_late_try_does_not_undo_what_came_after_it() {
     }
     for (version, request_id) in [("1", "id-1"), ("2", "id-2"), ("3", "id-3")] {
         let applied = fleet.apply(register(of_version(version), request_id));
-        assert!(applied.events.is_empty(), "{request_id} was carried out before");
+        assert!(applied.events.is_empty(), "{request_id} was already applied");
     }
     let node = fleet.state.node("n").unwrap();
     assert_eq!(node.incarnation, 3);
     assert_eq!(node.inventory().metadata.unwrap().labels["version"], "3");
 }
 
-/// A registration without bounds fills every replica's memory.
 #[test]
-fn registrations_are_bounded() {
+fn registration_with_oversized_or_invalid_fields_is_rejected() {
     let mut fleet = Fleet::configured();
     let mut wrong = |change: fn(&mut RegisterNodeRequest), expected: &str| {
         let mut request = node_request("n", &[]);
@@ -80,7 +77,7 @@ fn registrations_are_bounded() {
     );
 }
 
-/// Gives the request so many labels with values of so many bytes.
+/// Sets `count` labels on the request, each with a value of `value_bytes` bytes.
 fn labels(request: &mut RegisterNodeRequest, count: usize, value_bytes: usize) {
     let label = |number: usize| {
         let name = char::from_u32(0x4e00 + u32::try_from(number).unwrap()).unwrap();
@@ -89,9 +86,8 @@ fn labels(request: &mut RegisterNodeRequest, count: usize, value_bytes: usize) {
     request.metadata.get_or_insert_default().labels = (0..count).map(label).collect();
 }
 
-/// One more node than the limit must be told the limit, and known nodes must still get in.
 #[test]
-fn nodes_are_capped() {
+fn max_registered_nodes_rejects_new_nodes_but_not_known_ones() {
     let mut fleet = fleet_with_node();
     let settings = Settings { max_registered_nodes: 1, ..Settings::default() };
     let capped = navarch_proto::fleet::FleetSpec { settings: Some(settings), ..spec() };

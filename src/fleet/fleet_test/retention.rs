@@ -1,4 +1,4 @@
-//! What is dropped, and when.
+//! Tests of record retention.
 
 use navarch_proto::fleet::{
     DeclareLost, DropExpired, FailInstance, FailureKind, RecordTermination, SetLevel,
@@ -7,7 +7,7 @@ use navarch_proto::fleet::{
 
 use super::{
     harness::{Fleet, order, register_plain},
-    instances::{give_up, running},
+    instances::{fail_for_node, running},
 };
 use crate::limits::RETAIN_REQUESTS_MS;
 
@@ -23,16 +23,15 @@ fn fail(id: &str, kind: FailureKind) -> Kind {
     Kind::FailInstance(FailInstance { instance_id, kind, ..FailInstance::default() })
 }
 
-/// Records that stayed would fill memory; records dropped early would forget a machine that costs money.
 #[test]
-fn finished_instances_go_after_a_day_with_their_nodes() {
+fn finished_instances_and_their_nodes_are_dropped_after_a_day() {
     let mut fleet = Fleet::configured();
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
         running(&mut fleet, id, machine);
     }
     fleet.accept(order("i3", "a"));
     fleet.accept(fail("i3", FailureKind::LaunchTimeout));
-    give_up(&mut fleet, "i2", FailureKind::NodeLost);
+    fail_for_node(&mut fleet, "i2", FailureKind::NodeLost);
     let instance_id = "i1".to_owned();
     fleet.accept(Kind::TerminateInstance(TerminateInstance {
         instance_id: instance_id.clone(),
@@ -52,9 +51,8 @@ fn finished_instances_go_after_a_day_with_their_nodes() {
     fleet.check_indexes();
 }
 
-/// Outcomes and pauses are state, too: what nobody needs any more must go.
 #[test]
-fn requests_and_pauses_go() {
+fn expired_request_outcomes_and_backoffs_are_dropped() {
     let mut fleet = Fleet::configured();
     fleet.apply_request("id-1", 1, register_plain("n"));
     fleet.accept(order("i1", "a"));
@@ -67,9 +65,8 @@ fn requests_and_pauses_go() {
     assert_eq!(fleet.state.backoffs().count(), 0);
 }
 
-/// Without it a fleet of racks would fill up with machines that were taken away, until no node could register.
 #[test]
-fn a_lost_node_of_somebody_else_goes_after_a_day() {
+fn lost_standalone_node_is_dropped_after_a_day_from_level_1() {
     for (level, left) in [(0, 2), (1, 1)] {
         let mut fleet = Fleet::configured();
         if level > 0 {

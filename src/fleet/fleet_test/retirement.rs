@@ -1,4 +1,4 @@
-//! Pools and providers that a file leaves out while they have machines.
+//! Tests of pools and providers that are removed from the configuration while they have instances.
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, BeginAdoption, FailInstance, FailureKind, FleetSpec, PausePool, PoolProvider,
@@ -37,7 +37,7 @@ fn pause(paused: bool) -> Kind {
     Kind::PausePool(PausePool { pool: "b".to_owned(), paused, ..PausePool::default() })
 }
 
-/// A machine of pool `b` whose node is `m1`.
+/// Returns a fleet whose pool `b` has one instance, with node `m1`.
 fn with_machine() -> Fleet {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "b"));
@@ -46,14 +46,14 @@ fn with_machine() -> Fleet {
     fleet
 }
 
-/// A pool that retires, its machine still there.
+/// Returns a fleet whose pool `b` is retiring and still has its instance.
 fn retiring() -> Fleet {
     let mut fleet = with_machine();
     fleet.accept(forced(without_b()));
     fleet
 }
 
-fn give_back(fleet: &mut Fleet, id: &str) {
+fn terminate(fleet: &mut Fleet, id: &str) {
     let instance_id = id.to_owned();
     fleet.accept(Kind::TerminateInstance(TerminateInstance {
         instance_id: instance_id.clone(),
@@ -62,9 +62,8 @@ fn give_back(fleet: &mut Fleet, id: &str) {
     fleet.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
 }
 
-/// Without it a slip in a file would take a pool's machines, or a removal that is meant would leave them to nobody.
 #[test]
-fn only_force_removes_a_pool_with_machines_and_its_machines_go_first() {
+fn removing_a_nonempty_pool_needs_force_and_waits_for_termination() {
     let mut fleet = with_machine();
     let rejection = fleet.rejection(apply_spec(without_b()));
     for part in ["pool b", "1 instances", "--force"] {
@@ -76,7 +75,7 @@ fn only_force_removes_a_pool_with_machines_and_its_machines_go_first() {
     let pool = fleet.state.pool("b").unwrap();
     assert_eq!((pool.target, &*pool.reason), (0, "operator removed it from the configuration"));
     assert_eq!(fleet.reject(remove("b")), RejectionCode::Precondition, "its machine is there");
-    give_back(&mut fleet, "i1");
+    terminate(&mut fleet, "i1");
     let before = fleet.state.last_event_index();
     assert_eq!(fleet.accept(remove("b")).revision, revision + 1);
     assert_eq!(fleet.kinds_since(before), ["pool-removed"]);
@@ -85,23 +84,21 @@ fn only_force_removes_a_pool_with_machines_and_its_machines_go_first() {
     assert_eq!(fleet.reject(remove("b")), RejectionCode::NotFound);
 }
 
-/// Without it a second look at the same file would be refused, or told as a change.
 #[test]
-fn the_same_file_again_is_no_change() {
+fn reapplying_the_configuration_of_a_retiring_pool_changes_nothing() {
     let mut fleet = retiring();
     let before = (fleet.state.spec_revision(), fleet.state.last_event_index());
     for again in [apply_spec(without_b()), forced(without_b())] {
         fleet.accept(again);
         assert_eq!((fleet.state.spec_revision(), fleet.state.last_event_index()), before);
     }
-    give_back(&mut fleet, "i1");
+    terminate(&mut fleet, "i1");
     fleet.accept(apply_spec(without_b()));
     assert!(fleet.state.pool("b").is_none(), "nothing is left to wait for");
 }
 
-/// Without it a pool on its way out would be bought for, or an operator's target would be swallowed.
 #[test]
-fn nobody_scales_or_buys_for_a_pool_that_retires() {
+fn retiring_pool_rejects_scaling_and_launches() {
     let mut fleet = retiring();
     let scale =
         ScalePool { pool: "b".to_owned(), target: 0, hold_until_ms: 0, ..Default::default() };
@@ -113,12 +110,11 @@ fn nobody_scales_or_buys_for_a_pool_that_retires() {
             "pool b is being removed, 1 of its machines are left; apply a file that has it";
         assert!(rejection.message.contains(expected), "{}", rejection.message);
     }
-    assert_eq!(fleet.reject(remove("a")), RejectionCode::Precondition, "it stays");
+    assert_eq!(fleet.reject(remove("a")), RejectionCode::Precondition, "pool a is not retiring");
 }
 
-/// Without it a removal that was a mistake could not be taken back, or its pool would stay at nothing.
 #[test]
-fn a_file_that_has_the_pool_again_takes_it_back() {
+fn adding_a_retiring_pool_back_cancels_its_removal() {
     let mut fleet = retiring();
     let before = fleet.state.last_event_index();
     let wanted = pool_spec("b", 1, 2);
@@ -134,9 +130,8 @@ fn a_file_that_has_the_pool_again_takes_it_back() {
     fleet.accept(order("i2", "b"));
 }
 
-/// Without it a pool that was paused could never be removed, or nobody could stop a removal that goes wrong.
 #[test]
-fn a_pause_holds_a_removal_up_only_if_it_comes_later() {
+fn retirement_clears_an_existing_pause_but_allows_a_new_one() {
     let mut fleet = with_machine();
     fleet.accept(pause(true));
     fleet.accept(forced(without_b()));
@@ -145,9 +140,8 @@ fn a_pause_holds_a_removal_up_only_if_it_comes_later() {
     assert!(fleet.state.pool("b").unwrap().paused);
 }
 
-/// Without it a machine whose replacement is on its way would wait for a replacer that leaves its pool alone.
 #[test]
-fn what_is_being_replaced_goes_with_the_others() {
+fn retirement_cancels_pending_replacements() {
     let mut fleet = with_machine();
     let Kind::RequestInstance(plain) = order("i2", "b") else { unreachable!() };
     let replaces = "i1".to_owned();
@@ -159,7 +153,7 @@ fn what_is_being_replaced_goes_with_the_others() {
     assert_eq!(fleet.state.pool_counts("b").size(), 2, "each counts");
 }
 
-/// A pool that has one machine of each of two providers.
+/// Returns a fleet whose pool `b` has one instance on each of two providers.
 fn with_two_providers() -> (Fleet, FleetSpec) {
     let mut fleet = Fleet::configured();
     let entry = |name: &str| PoolProvider { name: name.to_owned(), ..PoolProvider::default() };
@@ -177,32 +171,34 @@ fn with_two_providers() -> (Fleet, FleetSpec) {
     (fleet, whole)
 }
 
-/// Without it nobody could give a retiring pool's machines back, or the provider would stay for ever.
 #[test]
-fn a_provider_stays_until_the_machines_of_a_retiring_pool_are_gone() {
+fn retiring_provider_is_kept_until_its_instances_are_terminated() {
     let (mut fleet, _) = with_two_providers();
     let before = fleet.state.last_event_index();
     // The file has neither pool `b` nor provider `spare`.
     fleet.accept(forced(without_b()));
-    let told = ["fleet-spec-applied", "provider-retiring", "pool-retiring"];
-    assert_eq!(fleet.kinds_since(before), told);
+    let logged = ["fleet-spec-applied", "provider-retiring", "pool-retiring"];
+    assert_eq!(fleet.kinds_since(before), logged);
     let spare = || fleet.state.provider_spec("spare");
     assert!(spare().unwrap().retiring && !fleet.state.provider_spec("cloud").unwrap().retiring);
     assert_eq!(fleet.reject(remove_provider("spare")), RejectionCode::Precondition);
-    assert_eq!(fleet.reject(remove_provider("cloud")), RejectionCode::Precondition, "it stays");
-    give_back(&mut fleet, "i2");
+    assert_eq!(
+        fleet.reject(remove_provider("cloud")),
+        RejectionCode::Precondition,
+        "provider cloud is not retiring"
+    );
+    terminate(&mut fleet, "i2");
     let before = fleet.state.last_event_index();
     fleet.accept(remove_provider("spare"));
     assert_eq!(fleet.kinds_since(before), ["provider-removed"]);
     assert!(fleet.state.provider_spec("spare").is_none());
     assert_eq!(fleet.state.pool_counts("b").occupancy(), 1, "the other machine is still there");
-    give_back(&mut fleet, "i1");
+    terminate(&mut fleet, "i1");
     fleet.accept(remove("b"));
 }
 
-/// Without it machines of a pool that stays would be left to a provider that nobody calls.
 #[test]
-fn a_provider_with_machines_of_a_pool_that_stays_is_refused_even_by_force() {
+fn provider_with_instances_in_an_active_pool_cannot_be_force_removed() {
     let (mut fleet, whole) = with_two_providers();
     let pools = vec![pool_spec("a", 1, 3), pool_spec("b", 0, 2)];
     let without = FleetSpec { providers: vec![provider_spec("cloud")], pools, ..spec() };
@@ -213,7 +209,7 @@ fn a_provider_with_machines_of_a_pool_that_stays_is_refused_even_by_force() {
         assert!(rejection.message.contains(part), "{}", rejection.message);
         assert!(rejection.message.contains("provider spare has 1"), "{}", rejection.message);
     }
-    // One that is on its way out needs its provider, and nothing else.
+    // A failed instance needs its provider only for termination, so the provider may retire.
     let failed = FailInstance {
         instance_id: "i2".to_owned(),
         kind: FailureKind::Stale.into(),
@@ -223,12 +219,11 @@ fn a_provider_with_machines_of_a_pool_that_stays_is_refused_even_by_force() {
     fleet.accept(forced(without));
     assert!(fleet.state.provider_spec("spare").unwrap().retiring);
     fleet.accept(apply_spec(whole.clone()));
-    assert_eq!(**fleet.state.spec().unwrap(), whole, "taken back");
+    assert_eq!(**fleet.state.spec().unwrap(), whole, "the removal is canceled");
 }
 
-/// Without it a file could forge the mark, and a pool would leave the fleet unasked.
 #[test]
-fn a_file_cannot_mark_anything_as_retiring() {
+fn configuration_cannot_set_the_retiring_flag() {
     let mut fleet = Fleet::configured();
     let mut pools = spec().pools;
     pools[0].retiring = true;
@@ -238,11 +233,11 @@ fn a_file_cannot_mark_anything_as_retiring() {
     assert_eq!(fleet.reject(forced(FleetSpec { providers, ..spec() })), RejectionCode::Invalid);
 }
 
-/// Without it machines that the snapshot does not know could not be adopted, since their pool has gone.
+/// The pool must remain so that machines missing from the snapshot can be adopted.
 #[test]
-fn a_restored_fleet_keeps_what_retires() {
+fn retiring_pool_is_not_removed_in_adopt_mode() {
     let mut fleet = retiring();
-    give_back(&mut fleet, "i1");
+    terminate(&mut fleet, "i1");
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
     fleet.state = FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
@@ -256,9 +251,9 @@ fn a_restored_fleet_keeps_what_retires() {
     fleet.accept(remove("b"));
 }
 
-/// Without it a url that is changed by mistake would leave machines at the old cloud, paid for, and known to nobody.
+/// A mistaken URL would leave billed machines untracked at the old cloud.
 #[test]
-fn a_provider_with_machines_is_not_moved_to_another_cloud() {
+fn changing_the_url_of_a_provider_with_instances_needs_force() {
     let moved = || {
         let mut moved = spec();
         for provider in &mut moved.providers {
@@ -273,6 +268,6 @@ fn a_provider_with_machines_is_not_moved_to_another_cloud() {
     }
     fleet.accept(forced(moved()));
     fleet.accept(forced(spec()));
-    give_back(&mut fleet, "i1");
+    terminate(&mut fleet, "i1");
     fleet.accept(apply_spec(moved()));
 }

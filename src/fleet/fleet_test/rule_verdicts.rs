@@ -1,4 +1,4 @@
-//! The verdicts of one rule, cleared together.
+//! Tests of clearing all verdicts of one health rule.
 
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus, NodeStatus},
@@ -18,7 +18,8 @@ fn clear(rule: &str, pool: &str) -> Kind {
     })
 }
 
-/// Nodes `n0` to `n4`, of pools `a`, `b`, `a`, ..., all but the last unhealthy by rule `xid`, `n3` by `nvml`.
+/// Returns nodes `n0` to `n4`, alternating between pools `a` and `b`. Rule `xid` marks `n0` to `n2`
+/// unhealthy, and `nvml` marks `n3`.
 fn unhealthy_fleet() -> Fleet {
     let mut fleet = Fleet::configured();
     for number in 0..5 {
@@ -26,16 +27,15 @@ fn unhealthy_fleet() -> Fleet {
         fleet.accept(register(node_request(&id, &[("pool", pool)]), ""));
         if number < 4 {
             let rule = if number == 3 { "nvml" } else { "xid" };
-            let judged = verdict(&id, HealthStatus::Healthy, HealthStatus::Unhealthy);
-            fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: rule.to_owned(), ..judged }));
+            let report = verdict(&id, HealthStatus::Healthy, HealthStatus::Unhealthy);
+            fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: rule.to_owned(), ..report }));
         }
     }
     fleet
 }
 
-/// Without it a bad rule that made a whole pool unhealthy would have to be mended node by node.
 #[test]
-fn all_verdicts_of_a_rule_go_at_once() {
+fn clearing_a_rule_clears_its_verdicts_in_one_pool_or_all() {
     let mut fleet = unhealthy_fleet();
     assert_eq!(fleet.accept(clear("xid", "b")).count, 1);
     assert_eq!(fleet.status("n1"), NodeStatus::Active);
@@ -43,19 +43,21 @@ fn all_verdicts_of_a_rule_go_at_once() {
     let events = fleet.state.last_event_index();
     assert_eq!(fleet.accept(clear("xid", "")).count, 2);
     assert_eq!(fleet.kinds_since(events), ["node-health-changed", "node-health-changed"]);
-    let told = fleet.state.events_since(events, 1).next().unwrap();
-    assert_eq!((told.subject.as_str(), told.reason.as_str()), ("node/n0", "the rule was wrong"));
+    let logged = fleet.state.events_since(events, 1).next().unwrap();
+    assert_eq!(
+        (logged.subject.as_str(), logged.reason.as_str()),
+        ("node/n0", "the rule was wrong")
+    );
     assert_eq!(fleet.status("n3"), NodeStatus::Unhealthy, "by another rule");
     let health = &fleet.state.node("n0").unwrap().health;
     assert_eq!(*health, crate::Health::default());
     fleet.check_indexes();
 }
 
-/// Without it a misspelt rule would look like a cleared one.
 #[test]
-fn a_rule_that_decided_nothing_is_told_with_those_that_did() {
+fn clearing_a_rule_without_verdicts_fails_and_lists_active_rules() {
     let mut fleet = unhealthy_fleet();
-    for (bad, code, says) in [
+    for (bad, code, fragment) in [
         (clear("xis", ""), RejectionCode::NotFound, "by nvml (1 nodes), xid (3 nodes)"),
         (clear("nvml", "a"), RejectionCode::NotFound, "verdict in pool a stands"),
         (clear("xid", "x"), RejectionCode::NotFound, "pool x is not configured"),
@@ -63,13 +65,12 @@ fn a_rule_that_decided_nothing_is_told_with_those_that_did() {
     ] {
         let refused = fleet.rejection(bad);
         assert_eq!(refused.code(), code);
-        assert!(refused.message.contains(says), "{refused:?}");
+        assert!(refused.message.contains(fragment), "{refused:?}");
     }
 }
 
-/// Without it a person's cordon would be lifted with a rule's verdict, or a machine drained on for nothing.
 #[test]
-fn what_people_decided_stays_and_what_the_verdict_began_is_cancelled() {
+fn clearing_a_rule_cancels_its_drains_but_keeps_operator_actions() {
     let mut fleet = unhealthy_fleet();
     let cordon = |node_id: &str| {
         let node_id = node_id.to_owned();
@@ -89,17 +90,17 @@ fn what_people_decided_stays_and_what_the_verdict_began_is_cancelled() {
         if number > 4 {
             fleet.accept(register(node_request(&id, &[]), ""));
         }
-        let judged = verdict(&id, HealthStatus::Healthy, HealthStatus::Unhealthy);
-        fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: "xid".to_owned(), ..judged }));
+        let report = verdict(&id, HealthStatus::Healthy, HealthStatus::Unhealthy);
+        fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: "xid".to_owned(), ..report }));
     }
     fleet.accept(cordon("n0"));
     fleet.accept(drain("n1", true));
     fleet.accept(drain("n2", false));
-    // The cordon of a person outlives the drain that came over it, whatever the drain came to.
+    // An operator's cordon outlasts a later drain for a verdict, even a finished drain.
     for step in [cordon("n4"), drain("n4", true), drained("n4")] {
         fleet.accept(step);
     }
-    // What a person drains on is drained for the person's reason.
+    // An operator's drain takes over a drain that a verdict started.
     for step in [drain("n5", true), drain("n5", false)] {
         fleet.accept(step);
     }
@@ -110,7 +111,7 @@ fn what_people_decided_stays_and_what_the_verdict_began_is_cancelled() {
     assert_eq!(fleet.accept(clear("xid", "")).count, 7);
     let expected = [
         ("n0", NodeStatus::Cordoned, "node-health-changed"),
-        // The workload system is told that it takes work again.
+        // This event notifies the workload system that the node accepts work again.
         ("n1", NodeStatus::Active, "node-uncordoned"),
         ("n2", NodeStatus::Draining, "node-health-changed"),
         ("n4", NodeStatus::Cordoned, "node-health-changed"),
@@ -125,13 +126,12 @@ fn what_people_decided_stays_and_what_the_verdict_began_is_cancelled() {
     fleet.check_indexes();
 }
 
-/// Without it clearing a wrong rule would also free the node on which a right one decided as well, or miss it.
 #[test]
-fn a_verdict_stands_by_every_rule_that_decided() {
+fn verdict_stays_active_until_every_matching_rule_is_cleared() {
     let mut fleet = unhealthy_fleet();
     let event = Some(DecidingEvent::default());
-    let judged = |rule: &str, also: &[&str]| {
-        let judged = verdict("n0", HealthStatus::Healthy, HealthStatus::Unhealthy);
+    let report = |rule: &str, also: &[&str]| {
+        let report = verdict("n0", HealthStatus::Healthy, HealthStatus::Unhealthy);
         let found = |rule: &&str| HealthFinding {
             rule: (*rule).to_owned(),
             reason: format!("by {rule}"),
@@ -143,16 +143,16 @@ fn a_verdict_stands_by_every_rule_that_decided() {
             reason: format!("by {rule}"),
             deciding_event: event.clone(),
             also_found: also.iter().map(found).collect(),
-            ..judged
+            ..report
         })
     };
-    fleet.accept(judged("xid", &["thermal"]));
+    fleet.accept(report("xid", &["thermal"]));
     let events = fleet.state.last_event_index();
-    fleet.accept(judged("ecc", &["xid"]));
-    fleet.accept(judged("thermal", &["ecc"]));
-    let told: Vec<_> = fleet.state.events_since(events, 9).cloned().collect();
-    assert_eq!(told.len(), 1, "what is found beside is told, once: {told:?}");
-    assert_eq!(told[0].reason, "by ecc");
+    fleet.accept(report("ecc", &["xid"]));
+    fleet.accept(report("thermal", &["ecc"]));
+    let logged: Vec<_> = fleet.state.events_since(events, 9).cloned().collect();
+    assert_eq!(logged.len(), 1, "an additional finding is logged once: {logged:?}");
+    assert_eq!(logged[0].reason, "by ecc");
     let health = |fleet: &Fleet| fleet.state.node("n0").unwrap().health.clone();
     let rules = |fleet: &Fleet| {
         let health = health(fleet);
@@ -165,7 +165,7 @@ fn a_verdict_stands_by_every_rule_that_decided() {
         for_verdict: true,
         ..DrainNode::default()
     }));
-    assert_eq!(fleet.accept(clear("thermal", "")).count, 1, "of a rule that decided beside");
+    assert_eq!(fleet.accept(clear("thermal", "")).count, 1, "clears an additional finding");
     assert_eq!(rules(&fleet), found("xid", "ecc"));
     assert_eq!(fleet.accept(clear("xid", "a")).count, 2, "n0 and n2");
     assert_eq!(rules(&fleet), found("ecc", ""));
@@ -173,7 +173,7 @@ fn a_verdict_stands_by_every_rule_that_decided() {
     assert_eq!(
         fleet.status("n0"),
         NodeStatus::Draining,
-        "it is to go for the last rule all the same"
+        "the drain continues for the remaining rule"
     );
     fleet.accept(clear("ecc", ""));
     assert_eq!(fleet.status("n0"), NodeStatus::Active);
@@ -181,19 +181,19 @@ fn a_verdict_stands_by_every_rule_that_decided() {
     fleet.check_indexes();
 }
 
-/// Without it a node would be replaced for a verdict that was cleared, by the reports that came after it.
+/// Otherwise later reports would count toward replacing the node for a cleared verdict.
 #[test]
-fn clearing_the_only_event_stops_its_clock() {
+fn clearing_the_only_event_finding_resets_unhealthy_report_count() {
     let mut fleet = unhealthy_fleet();
-    let judged = |checks, events, rule: &str, deciding_event| {
+    let report = |checks, events, rule: &str, deciding_event| {
         let rule = rule.to_owned();
         Kind::RecordVerdict(RecordVerdict { rule, deciding_event, ..verdict("n4", checks, events) })
     };
     use HealthStatus::{Healthy, Unhealthy, Unknown};
-    fleet.accept(judged(Unhealthy, Unknown, "nvml", None));
-    fleet.accept(judged(Healthy, Unknown, "", None));
-    fleet.accept(judged(Healthy, Unhealthy, "bad", Some(DecidingEvent::default())));
-    fleet.accept(judged(Healthy, Unknown, "", None));
+    fleet.accept(report(Unhealthy, Unknown, "nvml", None));
+    fleet.accept(report(Healthy, Unknown, "", None));
+    fleet.accept(report(Healthy, Unhealthy, "bad", Some(DecidingEvent::default())));
+    fleet.accept(report(Healthy, Unknown, "", None));
     let health = |fleet: &Fleet| fleet.state.node("n4").unwrap().health.clone();
     assert!(health(&fleet).unhealthy_event_at.is_some());
     assert_eq!(health(&fleet).unhealthy_reports, 2);
@@ -203,9 +203,8 @@ fn clearing_the_only_event_stops_its_clock() {
     assert_eq!((left.unhealthy_event_at, left.unhealthy_reports), (None, 0));
 }
 
-/// Without it a node whose verdict was cleared a moment before would be drained for it, with nobody to end that.
 #[test]
-fn a_drain_for_a_verdict_needs_one() {
+fn drain_for_verdict_is_stale_without_an_unhealthy_verdict() {
     let mut fleet = unhealthy_fleet();
     let node_id = "n4".to_owned();
     let drain = DrainNode { node_id, for_verdict: true, ..DrainNode::default() };

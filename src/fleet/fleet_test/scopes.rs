@@ -1,4 +1,4 @@
-//! What a fleet is to whoever has some of its pools.
+//! Tests of the fleet view for callers with a pool-scoped token.
 
 use navarch_proto::fleet::{
     BreakerForce, BreakerScope, CordonNode, CreateToken, DropExpired, FailureKind, ForgiveGpu,
@@ -7,7 +7,7 @@ use navarch_proto::fleet::{
 
 use super::{
     harness::{Fleet, node_request, order, purchase, register},
-    instances::{fail, give_up, gone, terminate},
+    instances::{fail, fail_for_node, gone, terminate},
 };
 use crate::{BreakerKey, LogTime, PoolName, Scope};
 
@@ -22,7 +22,8 @@ fn token(role: i32, pools: &[&str]) -> Kind {
     })
 }
 
-/// Two pools with a machine and a node each, a node without a pool, and a token that has pool `a`.
+/// Returns a fleet with one node in each of two pools and one standalone node, and a scope for pool
+/// `a`.
 fn fleet() -> (Fleet, Scope) {
     let mut fleet = Fleet::configured();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
@@ -41,9 +42,8 @@ fn fleet() -> (Fleet, Scope) {
     (fleet, scope)
 }
 
-/// Without it whoever has one pool would see, count or change the machines of the others.
 #[test]
-fn other_pools_are_not_there() {
+fn scoped_view_hides_other_pools() {
     let (fleet, scope) = fleet();
     let within = fleet.state.within(&scope);
     let nodes: Vec<_> = within.nodes().map(|node| node.id.as_str()).collect();
@@ -56,9 +56,8 @@ fn other_pools_are_not_there() {
     assert_eq!((whole.node_count(), whole.hash()), (3, fleet.state.hash()));
 }
 
-/// Without it a watcher of one pool would be told of the others, or not of machines that are gone.
 #[test]
-fn each_event_names_its_pool() {
+fn events_record_their_pool_even_after_the_node_is_deleted() {
     let (mut fleet, scope) = fleet();
     let forget =
         |id: &str| Kind::ForgetNode(navarch_proto::fleet::ForgetNode { node_id: id.to_owned() });
@@ -75,10 +74,8 @@ fn each_event_names_its_pool() {
     assert!(seen.iter().all(|(_, subject)| !subject.ends_with("-b") && *subject != "node/stray"));
 }
 
-/// Without it a node that comes from another pool would bring along what was said of it there, or a breaker that pools share tell
-/// of the others.
 #[test]
-fn what_others_said_stays_with_them() {
+fn scoped_view_hides_other_pools_commands_and_shared_breaker_reasons() {
     let (mut fleet, scope) = fleet();
     let cordon = |id: &str, command_id: &str| {
         Kind::CordonNode(CordonNode {
@@ -110,11 +107,10 @@ fn what_others_said_stays_with_them() {
     assert!(breaker.is_open(now) && !breaker.reason(now).contains("fire"));
 }
 
-/// Without it a quarantined GPU would vanish for its own people with the record of its machine, and nobody of them could let it back.
 #[test]
-fn a_quarantined_gpu_outlasts_its_machine() {
+fn quarantined_gpu_keeps_its_pool_after_the_instance_is_dropped() {
     let (mut fleet, scope) = fleet();
-    give_up(&mut fleet, "i-a", FailureKind::NodeUnhealthy);
+    fail_for_node(&mut fleet, "i-a", FailureKind::NodeUnhealthy);
     fleet.accept(terminate("i-a"));
     fleet.accept(gone("i-a"));
     fleet.advance(25 * 3_600_000);
@@ -129,29 +125,27 @@ fn a_quarantined_gpu_outlasts_its_machine() {
         assert_eq!((seen(&scope), seen(&other)), (1, 0));
     }
     fleet.accept(Kind::ForgiveGpu(ForgiveGpu { uuid: "g-a".to_owned(), reason: "x".to_owned() }));
-    let told = fleet.state.events_since(0, usize::MAX).last().unwrap();
-    assert_eq!((told.kind.as_str(), told.pool.as_str()), ("gpu-forgiven", "a"));
+    let logged = fleet.state.events_since(0, usize::MAX).last().unwrap();
+    assert_eq!((logged.kind.as_str(), logged.pool.as_str()), ("gpu-forgiven", "a"));
 }
 
-/// Without it whoever has one pool would learn what the provider refuses to the others.
 #[test]
-fn refusals_of_other_pools_are_not_told() {
+fn scoped_view_hides_backoffs_caused_by_other_pools() {
     let (mut fleet, scope) = fleet();
     for (number, pool) in ["b", "b", "a"].into_iter().enumerate() {
         let id = format!("refused-{number}");
         fleet.accept(order(&id, pool));
         fleet.accept(fail(&id, FailureKind::Capacity));
-        let told: Vec<_> =
+        let logged: Vec<_> =
             fleet.state.within(&scope).backoffs().map(|one| one.1.failures).collect();
         let expected: &[u32] = if pool == "a" { &[1] } else { &[] };
-        assert_eq!(told, expected, "after {id}");
+        assert_eq!(logged, expected, "after {id}");
         fleet.advance(30_000 * (1 << number));
     }
 }
 
-/// Without it an admin of one pool could change the tokens of all.
 #[test]
-fn an_admin_has_all_pools() {
+fn scoped_admin_token_or_too_many_pools_is_invalid() {
     let mut fleet = Fleet::configured();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     assert_eq!(fleet.reject(token(3, &["a"])), RejectionCode::Invalid);

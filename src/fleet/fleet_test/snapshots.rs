@@ -23,7 +23,7 @@ fn bytes(state: &FleetState) -> Vec<u8> {
     bytes
 }
 
-/// A state with every kind of record, and every field of a node in use.
+/// Returns a fleet that uses every kind of record and every node field.
 fn full() -> Fleet {
     let mut fleet = Fleet::configured();
     fleet.accept(order("i1", "a"));
@@ -87,7 +87,7 @@ fn full() -> Fleet {
     fleet
 }
 
-/// Three breakers: one overridden, one closed, one open and calm.
+/// Adds three breakers: one overridden, one closed, and one open but recovering.
 fn with_breakers(fleet: &mut Fleet) {
     for (scope, name) in [
         (BreakerScope::Fleet, ""),
@@ -111,9 +111,8 @@ fn with_breakers(fleet: &mut Fleet) {
     fleet.accept(Kind::RecordBreaker(closed));
 }
 
-/// A replica that came back from a snapshot must be the same, and stay the same.
 #[test]
-fn round_trip() {
+fn restored_snapshot_has_same_hash_and_behavior() {
     let mut fleet = full();
     let snapshot = bytes(&fleet.state);
     let restored = FleetState::read_snapshot(&mut snapshot.as_slice()).unwrap();
@@ -132,18 +131,17 @@ fn round_trip() {
     assert_eq!(restored.hash(), empty.hash());
 }
 
-/// A snapshot that was cut or garbled must be refused, and never bring the replica down.
 #[test]
-fn damage_is_refused() {
+fn truncated_snapshot_is_rejected_and_corruption_does_not_panic() {
     let snapshot = bytes(&full().state);
     for end in 0..snapshot.len() {
         let result = FleetState::read_snapshot(&mut &snapshot[..end]);
         assert!(matches!(result, Err(SnapshotError::CutOff { .. })), "{end}: {result:?}");
     }
-    for place in (0..snapshot.len()).step_by(7) {
+    for position in (0..snapshot.len()).step_by(7) {
         let mut garbled = snapshot.clone();
-        garbled[place] ^= 0x55;
-        // Whether it is noticed here or by the file's checksum: it must not panic.
+        garbled[position] ^= 0x55;
+        // The file's checksum catches corruption that parsing misses. Parsing only must not panic.
         drop(FleetState::read_snapshot(&mut garbled.as_slice()));
     }
     let mut long = vec![0xff; 9];
@@ -160,9 +158,8 @@ fn items(items: Vec<Item>) -> Result<FleetState, SnapshotError> {
     FleetState::read_snapshot(&mut bytes.as_slice())
 }
 
-/// A newer build's snapshot must be refused with the remedy, not half understood.
 #[test]
-fn other_formats_and_orders_are_refused() {
+fn snapshot_with_unknown_format_or_misplaced_items_is_rejected() {
     let header = |format| Item::Header(Header { format, ..Header::default() });
     let message = items(vec![header(4)]).unwrap_err().to_string();
     assert_eq!(message, "the snapshot has format 4; this build knows 3, upgrade this replica");

@@ -1,4 +1,4 @@
-//! Spares, under proposals in any order: stale leaders propose anything.
+//! Tests of spares under arbitrary proposal sequences, which stale leaders can produce.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -19,7 +19,8 @@ use crate::{FleetState, InstanceState};
 const HOUR_MS: u64 = 3_600_000;
 const POOLS: [(&str, u32); 2] = [("a", 5), ("b", 2)];
 
-/// Pool `a` has `m0` and `m1` in service and the spares `m2` and `m3`. Pool `b` shares them, and is full with `m4` and `m5`.
+/// Pool `a` has `m0` and `m1` in service and the spares `m2` and `m3`. Pool `b` shares them, and is
+/// full with `m4` and `m5`.
 fn fleet() -> Fleet {
     let mut fleet = Fleet::empty();
     fleet.accept(open_session());
@@ -30,14 +31,14 @@ fn fleet() -> Fleet {
         PoolSpec { spares_from: "a".to_owned(), ..pool_spec("b", 2, 2) },
     ];
     fleet.accept(apply_spec(spec));
-    for kind in (0..6).flat_map(|machine| buy(machine, if machine < 4 { "a" } else { "b" })) {
+    for kind in (0..6).flat_map(|machine| launch(machine, if machine < 4 { "a" } else { "b" })) {
         fleet.accept(kind);
     }
     fleet.advance(HOUR_MS);
     fleet
 }
 
-fn buy(machine: u32, pool: &str) -> Vec<Kind> {
+fn launch(machine: u32, pool: &str) -> Vec<Kind> {
     let (instance, node) = (format!("i{machine}"), format!("m{machine}"));
     vec![order(&instance, pool), purchase(&instance, &node), register_plain(&node)]
 }
@@ -58,7 +59,7 @@ fn step((verb, machine, pool): (u8, u32, usize)) -> Vec<Kind> {
     let (node_id, instance_id, pool) =
         (format!("m{machine}"), format!("i{machine}"), POOLS[pool].0);
     vec![match verb {
-        0 => return buy(machine, pool),
+        0 => return launch(machine, pool),
         1 | 2 => fail(&node_id),
         3 | 4 => uncordon(&node_id, verb == 3),
         5 => Kind::CordonNode(CordonNode { node_id, ..Default::default() }),
@@ -76,7 +77,7 @@ fn step((verb, machine, pool): (u8, u32, usize)) -> Vec<Kind> {
     }]
 }
 
-/// Nodes that take jobs, counted without the code under test.
+/// Counts a pool's active nodes without using the code under test.
 fn active(state: &FleetState, pool: &str) -> usize {
     let running = state
         .nodes_in_pool(pool)
@@ -125,9 +126,8 @@ proptest! {
         ..ProptestConfig::default()
     })]
 
-    /// Without it a spare could take jobs too early, stand in twice, or take a pool above its maximum.
     #[test]
-    fn spares_step_in_once_and_only_when_needed(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
+    fn spare_is_activated_once_and_only_for_a_vacancy(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
         let mut fleet = fleet();
         for kind in steps.into_iter().flat_map(step) {
             fleet.advance(60_000);
@@ -140,9 +140,8 @@ proptest! {
     }
 }
 
-/// Without it a full pool could not use a shared spare, or the exchange would be billed twice.
 #[test]
-fn a_shared_spare_is_exchanged_for_the_failed_machine() {
+fn shared_spare_is_exchanged_for_the_failed_machine() {
     let mut fleet = fleet();
     fleet.accept(fail("m4"));
     fleet.accept(activate("m2", "b"));
@@ -162,9 +161,8 @@ fn a_shared_spare_is_exchanged_for_the_failed_machine() {
     );
 }
 
-/// Without it a spare would take jobs between the end of its drain and the controller's next pass.
 #[test]
-fn a_spare_whose_drain_ends_is_a_spare_again() {
+fn spare_stays_a_spare_when_its_drain_is_canceled() {
     let node_id = "m2".to_owned();
     let drain = |for_verdict| {
         Kind::DrainNode(DrainNode { node_id: node_id.clone(), for_verdict, ..Default::default() })

@@ -1,4 +1,4 @@
-//! What machines cost, and what wants a person.
+//! Tests of cost accounting and alerts.
 
 use navarch_proto::fleet::{
     RecordAlert, RecordPurchase, RecordTermination, SetLevel, proposal::Kind, record_alert::Step,
@@ -30,15 +30,14 @@ fn restored(fleet: &Fleet) -> FleetState {
     FleetState::read_snapshot(&mut &*bytes).unwrap()
 }
 
-/// Without it a person would be told another sum than the cloud's bill says, by as much as our asking takes.
 #[test]
-fn machines_cost_money_from_their_first_to_their_last_millisecond() {
+fn instance_cost_uses_provider_creation_and_termination_times() {
     let mut fleet = fleet();
     fleet.accept(order("i1", "a"));
     let created_ms = fleet.now_ms;
     fleet.advance(60_000);
-    let Kind::RecordPurchase(bought) = purchase("i1", "m1") else { unreachable!() };
-    fleet.accept(Kind::RecordPurchase(RecordPurchase { created_ms, ..bought }));
+    let Kind::RecordPurchase(launched) = purchase("i1", "m1") else { unreachable!() };
+    fleet.accept(Kind::RecordPurchase(RecordPurchase { created_ms, ..launched }));
     fleet.accept(register_plain("m1"));
     fleet.advance(created_ms + 40 * HOUR_MS - fleet.now_ms);
     assert!((spent(&fleet) - 100.0).abs() < 1e-6, "{}", spent(&fleet));
@@ -51,10 +50,10 @@ fn machines_cost_money_from_their_first_to_their_last_millisecond() {
     }));
     assert!((spent(&fleet) - 100.0).abs() < 1e-6, "{}", spent(&fleet));
     fleet.accept(gone("i1"));
-    assert!((spent(&fleet) - 100.0).abs() < 1e-6, "it is gone once");
+    assert!((spent(&fleet) - 100.0).abs() < 1e-6, "a repeated termination is not billed again");
     let all = |state: &FleetState| state.spending((0, u32::MAX), LogTime::from_ms(fleet.now_ms));
     assert_eq!(all(&restored(&fleet)), all(&fleet.state));
-    assert_eq!(all(&fleet.state).len(), 3, "a sum a day");
+    assert_eq!(all(&fleet.state).len(), 3, "one total per day");
     fleet.advance(400 * 24 * HOUR_MS);
     fleet.accept(order("i2", "a"));
     fleet.accept(purchase("i2", "m2"));
@@ -63,9 +62,8 @@ fn machines_cost_money_from_their_first_to_their_last_millisecond() {
     assert!(spent(&fleet) < 1.0, "13 months are kept");
 }
 
-/// Without it a person would be told twice of one thing, or never that it is over.
 #[test]
-fn an_alert_is_told_once_and_again_when_it_is_over() {
+fn alert_needs_one_notification_when_firing_and_one_when_resolved() {
     let mut fleet = fleet();
     let step = |step: Step, of_end: bool| {
         Kind::RecordAlert(RecordAlert {
@@ -76,7 +74,7 @@ fn an_alert_is_told_once_and_again_when_it_is_over() {
             of_end,
         })
     };
-    let stands =
+    let alert_state =
         |fleet: &Fleet| fleet.state.alerts().next().map(|alert| (alert.told, alert.over.is_some()));
     let events = fleet.state.last_event_index();
     for (one, of_end, expected) in [
@@ -84,7 +82,8 @@ fn an_alert_is_told_once_and_again_when_it_is_over() {
         (Step::Resolved, false, Some((false, true))),
         (Step::Told, true, None),
         (Step::Firing, false, Some((false, false))),
-        // It ends while somebody hears of its beginning, and begins again while he hears of its end.
+        // The alert resolves during its firing notification, then fires again during its resolved
+        // notification.
         (Step::Resolved, false, Some((false, true))),
         (Step::Told, false, Some((true, true))),
         (Step::Firing, false, Some((true, false))),
@@ -94,13 +93,13 @@ fn an_alert_is_told_once_and_again_when_it_is_over() {
         (Step::Told, true, None),
     ] {
         fleet.accept(step(one, of_end));
-        assert_eq!(stands(&fleet), expected, "{one:?}");
+        assert_eq!(alert_state(&fleet), expected, "{one:?}");
         assert_eq!(
             restored(&fleet).alerts().collect::<Vec<_>>(),
             fleet.state.alerts().collect::<Vec<_>>()
         );
     }
-    let told = fleet.kinds_since(events);
-    assert_eq!(told.iter().filter(|kind| *kind == "alert-firing").count(), 2);
-    assert_eq!(told.iter().filter(|kind| *kind == "alert-resolved").count(), 3);
+    let kinds = fleet.kinds_since(events);
+    assert_eq!(kinds.iter().filter(|kind| *kind == "alert-firing").count(), 2);
+    assert_eq!(kinds.iter().filter(|kind| *kind == "alert-resolved").count(), 3);
 }

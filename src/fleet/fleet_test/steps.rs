@@ -1,4 +1,4 @@
-//! Random histories: steps over so few ids that they meet.
+//! Generates random histories. The id space is small so that steps interact.
 
 use navarch_proto::{
     api::RegisterNodeRequest,
@@ -21,21 +21,22 @@ use super::{
     level_one_steps, verdict_steps,
 };
 
-/// One entry in the making: which verb, and small numbers that become ids, states and revisions.
+/// A generated log entry: a verb, and small numbers that select ids, states and revisions.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     verb: u8,
     one: u8,
     two: u8,
     three: u8,
-    /// A request id, if 1 to 8.
+    /// Values 1 to 8 are request ids. Other values mean no request id.
     request: u8,
-    /// 0: an older session's controller, 1: too late, 2: the open session's controller, else nobody's.
+    /// Selects the session fence: 0 is an older session, 2 is the current session, and other values
+    /// mean none.
     guard: u8,
     advance_ms: u64,
 }
 
-/// An id that nothing bears.
+/// Returns an unused id.
 fn new_id(letter: char, fleet: &Fleet) -> String {
     format!("{letter}{}", fleet.index)
 }
@@ -60,7 +61,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
 }
 
 impl Step {
-    /// The entry that it is for a fleet as it stands.
+    /// Builds this step's log entry against the fleet's current state.
     pub(crate) fn envelope(&self, fleet: &mut Fleet) -> Envelope {
         fleet.advance(self.advance_ms);
         let mut kind = self.kind(fleet);
@@ -94,25 +95,25 @@ impl Step {
     }
 
     fn node(&self) -> String {
-        // An id of its own now and then, and a bad one.
+        // The generator occasionally produces an invalid, empty id.
         match self.one {
             5 if self.two == 5 => String::new(),
             number => format!("m{}", number % 4),
         }
     }
 
-    /// One that there is; now and then one that there is not.
+    /// Picks an existing instance id, or occasionally an unknown one.
     fn instance(&self, fleet: &Fleet) -> String {
-        let place = usize::from(self.one + self.two) % fleet.state.instance_count().max(1);
-        let instance = fleet.state.instances().nth(place).filter(|_| self.three != 0);
+        let position = usize::from(self.one + self.two) % fleet.state.instance_count().max(1);
+        let instance = fleet.state.instances().nth(position).filter(|_| self.three != 0);
         instance.map_or_else(|| "i0".to_owned(), |instance| instance.id.to_string())
     }
 
-    /// One that there is; now and then one that there is not.
+    /// Picks an existing command id, or occasionally an unknown one.
     fn command(&self, fleet: &Fleet) -> String {
         let commands = fleet.state.commands_of(&self.node());
-        let place = usize::from(self.two) % commands.len().max(1);
-        let command = commands.get(place).filter(|_| self.three != 0);
+        let position = usize::from(self.two) % commands.len().max(1);
+        let command = commands.get(position).filter(|_| self.three != 0);
         command.map_or_else(|| "c0".to_owned(), |command| command.id.to_string())
     }
 
@@ -128,7 +129,7 @@ impl Step {
             22..=33 => self.instance_kind(fleet),
             34..=47 => self.fleet_kind(fleet),
             48..=51 => breaker_steps::kind((self.verb, self.one, self.two, self.three), fleet),
-            // No leader proposes the others below their level.
+            // A leader never makes level 1 proposals at level 0.
             _ if fleet.state.level() == 0 => self.digest(fleet),
             verb => {
                 level_one_steps::kind(verb - 52, self.numbers(), (self.node(), self.pool()), fleet)
@@ -341,7 +342,7 @@ impl Step {
                 utilization: (self.three > 3).then_some(f64::from(self.three) * 15.0),
                 ttl_ms: u64::from(self.one) * 1000,
             }),
-            // Seldom: most of a fleet's life is not adopt mode.
+            // Adopt mode is entered rarely, so that most steps run outside it.
             40 if self.three == 0 => Kind::BeginAdoption(BeginAdoption {
                 machine_tag: format!("tag {}", self.one),
                 snapshot_index: fleet.index,

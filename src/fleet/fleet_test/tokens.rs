@@ -1,4 +1,4 @@
-//! What admits people and programs.
+//! Tests of API tokens and the audit log.
 
 use navarch_proto::{
     api::TokenRole,
@@ -30,16 +30,15 @@ fn fleet() -> Fleet {
     fleet
 }
 
-/// The first byte of each secret that admits now.
-fn admits(fleet: &Fleet, id: &str) -> Vec<u8> {
+/// Returns the first byte of each currently valid secret hash.
+fn valid_secrets(fleet: &Fleet, id: &str) -> Vec<u8> {
     let now = LogTime::from_ms(fleet.now_ms);
     let token = fleet.state.token(id);
     token.map(|token| token.hashes(now).map(|hash| hash[0]).collect()).unwrap_or_default()
 }
 
-/// Without it a change of a secret would refuse callers half way, or an old secret admit for ever.
 #[test]
-fn an_old_secret_admits_until_its_time_is_over() {
+fn rotated_token_accepts_the_old_secret_until_its_grace_period_ends() {
     let mut fleet = fleet();
     let end = fleet.now_ms + 3 * HOUR_MS;
     fleet.accept(create("a", "ada", end));
@@ -50,23 +49,23 @@ fn an_old_secret_admits_until_its_time_is_over() {
         expires_ms: end,
         ..RotateToken::default()
     }));
-    assert_eq!(admits(&fleet, "a"), [2, 1]);
+    assert_eq!(valid_secrets(&fleet, "a"), [2, 1]);
     fleet.advance(HOUR_MS);
-    assert_eq!(admits(&fleet, "a"), [2]);
+    assert_eq!(valid_secrets(&fleet, "a"), [2]);
     fleet.advance(2 * HOUR_MS);
-    assert_eq!(admits(&fleet, "a"), [0; 0], "it has expired");
+    assert_eq!(valid_secrets(&fleet, "a"), [0; 0], "it has expired");
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
     let restored = FleetState::read_snapshot(&mut &*bytes).unwrap();
     assert_eq!(restored.token("a"), fleet.state.token("a"));
 }
 
-/// Without it a replica that was cut off could change the fleet for somebody who was dismissed meanwhile.
+/// A partitioned replica may still accept the token, so apply must check it again.
 #[test]
-fn nothing_takes_effect_for_a_token_that_was_revoked() {
+fn proposal_with_a_revoked_token_is_rejected() {
     let mut fleet = fleet();
     fleet.accept(create("a", "ada", 0));
-    let ask = |fleet: &mut Fleet| {
+    let scale_with_token = |fleet: &mut Fleet| {
         let kind =
             Kind::ScalePool(ScalePool { pool: "a".to_owned(), target: 2, ..Default::default() });
         let envelope = Envelope {
@@ -77,18 +76,17 @@ fn nothing_takes_effect_for_a_token_that_was_revoked() {
         };
         fleet.apply_envelope(&envelope)
     };
-    let scaled = ask(&mut fleet);
+    let scaled = scale_with_token(&mut fleet);
     let event = &scaled.events[0];
     assert_eq!((&*event.token_id, &*event.origin, &*event.pool), ("a", "10.1.2.3", "a"));
     fleet.accept(Kind::RevokeToken(RevokeToken { name: "ada".to_owned(), ..Default::default() }));
-    let refused = ask(&mut fleet);
+    let refused = scale_with_token(&mut fleet);
     assert_eq!(rejection(&refused).code(), RejectionCode::Revoked);
     assert!(refused.events.is_empty());
 }
 
-/// Without it the noise of thousands of nodes would displace what people did, or a restored group forget it.
 #[test]
-fn what_people_did_outlives_the_journal() {
+fn audit_events_outlive_the_event_log_and_survive_a_snapshot() {
     let mut fleet = fleet();
     fleet.accept(create("a", "ada", 0));
     for number in 0..MAX_EVENTS + 100 {
@@ -106,7 +104,7 @@ fn what_people_did_outlives_the_journal() {
     let (kept, oldest) = (kinds(&fleet.state), fleet.state.first_event_index());
     assert!(kept.ends_with(&["level-raised", "token-created", "token-created"].map(str::to_owned)));
     let last = fleet.state.audited_since(0).last().map(|event| event.index).unwrap();
-    assert!(last < oldest, "the journal goes back to {oldest}");
+    assert!(last < oldest, "the event log starts at {oldest}");
     assert_eq!(fleet.state.audited_since(last - 1).count(), 1);
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
@@ -114,9 +112,8 @@ fn what_people_did_outlives_the_journal() {
     assert_eq!((kinds(&restored), restored.hash()), (kept, fleet.state.hash()));
 }
 
-/// Without it a token that was to end would live on after its secret was changed, or one without an end get one.
 #[test]
-fn a_changed_token_lives_as_long_as_before() {
+fn rotation_with_keep_lifetime_preserves_the_tokens_lifetime() {
     let mut fleet = fleet();
     let end = fleet.now_ms + 3 * HOUR_MS;
     fleet.accept(create("a", "ada", end));
@@ -136,9 +133,8 @@ fn a_changed_token_lives_as_long_as_before() {
     }
 }
 
-/// Without it two people would share a name in the journal, or a name break the line that it stands in.
 #[test]
-fn a_name_is_one_persons_and_plain() {
+fn token_names_must_be_unique_and_well_formed() {
     let mut fleet = fleet();
     fleet.accept(create("a", "ada", 0));
     assert_eq!(fleet.reject(create("b", "ada", 0)), RejectionCode::AlreadyExists);
@@ -148,6 +144,6 @@ fn a_name_is_one_persons_and_plain() {
     let revoke = || Kind::RevokeToken(RevokeToken { name: "ada".to_owned(), ..Default::default() });
     fleet.accept(revoke());
     assert_eq!(fleet.reject(revoke()), RejectionCode::NotFound);
-    assert_eq!(admits(&fleet, "a"), [0; 0]);
+    assert_eq!(valid_secrets(&fleet, "a"), [0; 0]);
     assert_eq!(fleet.kinds_since(0).last().unwrap(), "token-revoked");
 }

@@ -1,4 +1,4 @@
-//! Steps of random histories that are about verdicts.
+//! Generates verdict proposals for random histories.
 
 use navarch_proto::{
     api::DecidingEvent,
@@ -7,11 +7,11 @@ use navarch_proto::{
 
 use super::harness::Fleet;
 
-/// A verdict of a random history, now and then a bad one.
+/// Builds a verdict for a random history. It is occasionally invalid.
 pub(super) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3]) -> RecordVerdict {
     let node = fleet.state.node(&node_id);
     let history = fleet.state.history(&node_id).map_or(0, |history| history.revision);
-    // So few identities that some come again.
+    // There are few event identities, so some events repeat.
     let event = |number: u8| ReportedEvent {
         identity: u64::from(number),
         kind: i32::from(two) + 1 - i32::from(three == 9) * 9,
@@ -32,7 +32,7 @@ pub(super) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         node_id,
         rule: format!("rule {}", one % 3),
         reason: format!("reason {three}"),
-        // Now and then the same one again.
+        // Request ids occasionally repeat.
         request_id: format!("report {three}"),
         reported_events: (one..one + three % 4).map(event).collect(),
         history_revision: (two > 2).then_some(history + u64::from(three == 7)),

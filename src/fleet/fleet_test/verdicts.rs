@@ -1,4 +1,4 @@
-//! Verdicts with everything that they may carry: what a node's history keeps, and what is said of rules.
+//! Tests of health event history and of rule notices in verdicts.
 
 use navarch_proto::{
     api::{HealthEventType, HealthStatus, NodeStatus},
@@ -19,7 +19,7 @@ fn xid(identity: u64) -> ReportedEvent {
     ReportedEvent { identity, kind, code: 63, gpu_index: 1 }
 }
 
-/// A harmless report with these events, judged by no rule over a window.
+/// Builds a neutral verdict that carries these events and has no history revision.
 fn reporting(node: &str, events: Vec<ReportedEvent>) -> RecordVerdict {
     let unknown = HealthStatus::Unknown;
     RecordVerdict { reported_events: events, ..verdict(node, unknown, unknown) }
@@ -38,9 +38,8 @@ fn two_nodes() -> Fleet {
     fleet
 }
 
-/// Without it a retried report would count twice, or two reports at once be judged as if the other were not there.
 #[test]
-fn a_history_grows_once_and_makes_older_verdicts_stale() {
+fn history_deduplicates_events_and_rejects_stale_history_revisions() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1), xid(1), xid(2)])));
     fleet.advance(1_000);
@@ -53,16 +52,16 @@ fn a_history_grows_once_and_makes_older_verdicts_stale() {
     let seen = history.revision;
     assert_eq!(fleet.state.remembered_events(), 3);
 
-    let looked = |revision| RecordVerdict {
+    let at_revision = |revision| RecordVerdict {
         history_revision: Some(revision),
         ..reporting("n", vec![xid(4)])
     };
-    assert_eq!(fleet.reject(Kind::RecordVerdict(looked(seen - 1))), RejectionCode::Stale);
-    fleet.accept(Kind::RecordVerdict(looked(seen)));
-    assert_eq!(fleet.reject(Kind::RecordVerdict(looked(seen))), RejectionCode::Stale);
-    // A report without rules that look back does not wait for others.
+    assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen - 1))), RejectionCode::Stale);
+    fleet.accept(Kind::RecordVerdict(at_revision(seen)));
+    assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen))), RejectionCode::Stale);
+    // A verdict that used no windowed rule has no history revision and is never stale.
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
-    // Nothing new leaves the revision as it is.
+    // A report with no new events leaves the revision unchanged.
     let seen = fleet.state.history("n").unwrap().revision;
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
     assert_eq!(fleet.state.history("n").unwrap().revision, seen);
@@ -71,9 +70,8 @@ fn a_history_grows_once_and_makes_older_verdicts_stale() {
     assert_eq!(fleet.reject(Kind::RecordVerdict(bad)), RejectionCode::Invalid);
 }
 
-/// Without it a try that was held up on its way would take a machine out again that a person has just repaired.
 #[test]
-fn a_late_try_of_a_report_does_not_count_again() {
+fn delayed_duplicate_health_report_is_ignored() {
     let mut fleet = two_nodes();
     let report = |status, request_id: &str| {
         let request_id = request_id.to_owned();
@@ -92,16 +90,15 @@ fn a_late_try_of_a_report_does_not_count_again() {
     fleet.accept(report(HealthStatus::Healthy, "three"));
     for late in ["one", "two"] {
         let applied = fleet.apply(unhealthy(late));
-        assert!(applied.events.is_empty(), "{late} has counted before");
+        assert!(applied.events.is_empty(), "{late} was already applied");
     }
     assert_eq!(fleet.status("n"), NodeStatus::Active);
     fleet.accept(unhealthy("four"));
     assert_eq!(fleet.status("n"), NodeStatus::Unhealthy, "a new one counts");
 }
 
-/// Without it a storm of one kind could hide another, or fill every replica's memory.
 #[test]
-fn a_history_is_bounded_by_kind_and_by_time() {
+fn health_history_is_bounded_per_kind_and_by_age() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(0)])));
     let storm = |first: u64| {
@@ -128,9 +125,8 @@ fn a_history_is_bounded_by_kind_and_by_time() {
     fleet.check_indexes();
 }
 
-/// Without it the history of a node that is gone would count against another one of its name, or stay for ever.
 #[test]
-fn a_history_goes_with_its_node() {
+fn forgetting_a_node_drops_its_health_history() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1)])));
     let forget = navarch_proto::fleet::ForgetNode { node_id: "n".to_owned() };
@@ -151,35 +147,34 @@ fn with_remarks(node: &str, remarks: &[RuleRemark]) -> Kind {
     })
 }
 
-/// Without it a rule that fails on every report would fill the journal, or a rule on trial leave no trace.
 #[test]
-fn remarks_on_rules_are_journalled_once_an_hour() {
+fn rule_notices_are_logged_at_most_once_an_hour() {
     let mut fleet = two_nodes();
     let both =
         [remark(RuleRemarkKind::Failed, "broken"), remark(RuleRemarkKind::Shadowed, "trial")];
-    let mut told = fleet.state.last_event_index();
-    let mut news = |fleet: &Fleet| {
-        let kinds = fleet.kinds_since(told);
-        told = fleet.state.last_event_index();
+    let mut last_index = fleet.state.last_event_index();
+    let mut new_events = |fleet: &Fleet| {
+        let kinds = fleet.kinds_since(last_index);
+        last_index = fleet.state.last_event_index();
         kinds
     };
     fleet.accept(with_remarks("n", &both));
-    assert_eq!(news(&fleet), ["health-rule-failed", "health-rule-shadowed"]);
+    assert_eq!(new_events(&fleet), ["health-rule-failed", "health-rule-shadowed"]);
     fleet.advance(RETAIN_RULE_REMARKS_MS - 1);
     fleet.accept(with_remarks("n", &both));
-    assert_eq!(news(&fleet), [""; 0]);
-    // A failure is the rule's, what is on trial is the node's.
+    assert_eq!(new_events(&fleet), [""; 0]);
+    // Rule failures are deduplicated per rule, and shadow matches per rule and node.
     fleet.accept(with_remarks("m", &both));
-    assert_eq!(news(&fleet), ["health-rule-shadowed"]);
+    assert_eq!(new_events(&fleet), ["health-rule-shadowed"]);
 
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
     fleet.state = FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
     fleet.accept(with_remarks("n", &both));
-    assert_eq!(news(&fleet), [""; 0], "a restored replica would tell it again");
+    assert_eq!(new_events(&fleet), [""; 0], "suppression survives a snapshot");
     fleet.advance(1);
     fleet.accept(with_remarks("n", &both));
-    assert_eq!(news(&fleet), ["health-rule-failed", "health-rule-shadowed"]);
+    assert_eq!(new_events(&fleet), ["health-rule-failed", "health-rule-shadowed"]);
     fleet.advance(RETAIN_RULE_REMARKS_MS);
     fleet.accept(Kind::DropExpired(DropExpired {}));
     assert_eq!(fleet.state.rule_remarks().count(), 0);
@@ -188,5 +183,5 @@ fn remarks_on_rules_are_journalled_once_an_hour() {
     let mut changed = spec();
     changed.policy_yaml = "another".to_owned();
     fleet.accept(apply_spec(changed));
-    assert_eq!(fleet.state.rule_remarks().count(), 0, "they were on another policy's rules");
+    assert_eq!(fleet.state.rule_remarks().count(), 0, "a policy change clears the notices");
 }

@@ -2,19 +2,19 @@ use std::sync::Arc;
 
 use crate::time::LogTime;
 
-/// Something that wants a person, and whether somebody was told.
+/// A condition that needs an operator's attention, and its notification state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Alert {
-    /// Names it, like `pool-short/training`.
+    /// The alert's unique key, such as `pool-short/training`.
     pub key: Arc<str>,
-    /// What it is, in a line.
+    /// A one-line description of the alert.
     pub text: Arc<str>,
-    /// The journal's subject that it is about.
+    /// The event subject that the alert concerns.
     pub subject: Arc<str>,
-    /// When it began.
+    /// The time at which the alert started firing.
     pub since: LogTime,
-    /// When it ended; none: it goes on.
+    /// The time at which the alert resolved, or `None` while it is firing.
     pub over: Option<LogTime>,
-    /// Whoever is to be told of its beginning has been.
+    /// Whether the firing notification was sent.
     pub told: bool,
 }

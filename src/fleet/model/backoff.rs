@@ -6,18 +6,18 @@ use crate::{
     time::LogTime,
 };
 
-/// What a pause is for: a provider that has no capacity there may have it elsewhere.
+/// The provider, region and instance type that a capacity backoff applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BackoffKey {
-    /// Who had none.
+    /// The provider that had no capacity.
     pub provider: ProviderName,
-    /// Where.
+    /// The region that had no capacity.
     pub region: Arc<str>,
-    /// Of what, in the provider's own word.
+    /// The instance type, in the provider's naming.
     pub instance_type: Arc<str>,
 }
 
-/// What is not to be had: `h100-8x in "eu"`.
+/// Formats the key like `h100-8x in "eu"`.
 impl fmt::Display for BackoffKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.instance_type)?;
@@ -28,27 +28,28 @@ impl fmt::Display for BackoffKey {
     }
 }
 
-/// A pause after capacity failures: 30 s, doubling to 30 m. A purchase ends it; where the machine that was bought had a GPU that
-/// was given up on, one that runs.
+/// A launch pause after capacity failures, doubling from 30 s to 30 min. A successful launch clears
+/// it. After a quarantined GPU, only a running instance clears it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// Nothing is asked before it.
+    /// The earliest time of the next launch request.
     pub until: LogTime,
-    /// Failures in a row.
+    /// The number of consecutive failures.
     pub failures: u32,
-    /// The last of them was a machine with a GPU that had been given up on: it can be bought, so that a purchase says nothing.
+    /// Whether the last failure was a machine with a quarantined GPU. If so, a successful launch
+    /// does not prove recovery.
     pub bad_gpu: bool,
 }
 
 impl Backoff {
-    /// The pause after one more failure.
+    /// Returns the backoff after one more failure.
     pub(crate) fn after(before: Option<Self>, bad_gpu: bool, now: LogTime) -> Self {
         let failures = before.map_or(1, |backoff| backoff.failures.saturating_add(1));
         let doubled = 2_u64.saturating_pow(failures - 1).saturating_mul(FIRST_BACKOFF_MS);
         Self { until: now.plus_ms(doubled.min(LONGEST_BACKOFF_MS)), failures, bad_gpu }
     }
 
-    /// When its failures no longer count.
+    /// Returns the time at which the failure count expires.
     pub(crate) fn forgotten_at(&self) -> LogTime {
         self.until.plus_ms(LONGEST_BACKOFF_MS)
     }
@@ -58,9 +59,8 @@ impl Backoff {
 mod tests {
     use super::*;
 
-    /// Without the doubling a sold-out region is asked every few seconds; without the bound, never again.
     #[test]
-    fn pauses_double_up_to_half_an_hour() {
+    fn backoff_doubles_up_to_30_minutes() {
         let mut backoff = None;
         let pauses: Vec<u64> = (0..9)
             .map(|_| {

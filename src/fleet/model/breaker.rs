@@ -2,22 +2,22 @@ use std::{borrow::Cow, fmt, sync::Arc};
 
 use crate::{ids::Revision, limits::RETAIN_BREAKERS_MS, time::LogTime};
 
-/// What a breaker stands between.
+/// The set of nodes that a breaker covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum BreakerScope {
     /// All nodes.
     Fleet,
-    /// The nodes of a pool; those without one make a group of their own.
+    /// The nodes of one pool. Nodes without a pool share a separate breaker.
     Pool,
     /// The nodes of a zone.
     Zone,
 }
 
 impl BreakerScope {
-    /// All there are.
+    /// All breaker scopes.
     pub const ALL: [Self; 3] = [Self::Fleet, Self::Pool, Self::Zone];
 
-    /// As it is called on the wire.
+    /// Returns the scope's name on the wire.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Fleet => "fleet",
@@ -27,27 +27,27 @@ impl BreakerScope {
     }
 }
 
-/// Whose breaker it is.
+/// Identifies a breaker.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BreakerKey {
-    /// What it stands between.
+    /// The breaker's scope.
     pub scope: BreakerScope,
-    /// The pool, or the zone as [`Zone`] shows it; empty: the fleet, or the nodes without a pool.
+    /// The pool name or formatted [`Zone`]. Empty for the fleet, or for nodes without a pool.
     pub name: Arc<str>,
 }
 
 impl BreakerKey {
-    /// The fleet's.
+    /// Returns the key of the fleet-wide breaker.
     pub fn fleet() -> Self {
         Self { scope: BreakerScope::Fleet, name: Arc::default() }
     }
 
-    /// A pool's; of the nodes without one, if the name is empty.
+    /// Returns the key of a pool's breaker. An empty name means the nodes without a pool.
     pub fn pool(name: &str) -> Self {
         Self { scope: BreakerScope::Pool, name: Arc::from(name) }
     }
 
-    /// A zone's.
+    /// Returns the key of a zone's breaker.
     pub fn zone(zone: &Zone) -> Self {
         Self { scope: BreakerScope::Zone, name: zone.to_string().into() }
     }
@@ -66,14 +66,15 @@ impl fmt::Display for BreakerKey {
     }
 }
 
-/// Where nodes share power and network. Two clouds may call their zones the same.
+/// A failure domain with shared power and network. It includes the provider, because clouds may use
+/// the same zone names.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Zone {
-    /// Whose zone it is.
+    /// The zone's provider.
     pub provider: Arc<str>,
-    /// In which region.
+    /// The zone's region.
     pub region: Arc<str>,
-    /// Its bare name.
+    /// The unqualified zone name.
     pub zone: Arc<str>,
 }
 
@@ -84,7 +85,8 @@ impl fmt::Display for Zone {
     }
 }
 
-/// A name without a slash of its own, or two zones could be shown alike: agents name them as they like.
+/// Percent-escapes `/` and `%`, so that agent-supplied names cannot make two zones format
+/// identically.
 fn escaped(name: &Arc<str>) -> Cow<'_, str> {
     match name.contains(['/', '%']) {
         true => name.replace('%', "%25").replace('/', "%2F").into(),
@@ -92,78 +94,80 @@ fn escaped(name: &Arc<str>) -> Cow<'_, str> {
     }
 }
 
-/// How many nodes of a group are in trouble; one that is so in several ways counts once, as the first.
+/// Counts of failing nodes in a breaker's scope. Each node counts once, in the first field that
+/// applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BreakerCounts {
-    /// Declared lost.
+    /// Nodes declared lost.
     pub lost: u32,
-    /// Not heard from, or missing at their provider.
+    /// Nodes that miss heartbeats or are missing from their provider's listing.
     pub silent: u32,
-    /// Latched unhealthy.
+    /// Nodes with a latched unhealthy verdict.
     pub unhealthy: u32,
-    /// All that should be heard.
+    /// All nodes that are expected to send heartbeats.
     pub size: u32,
 }
 
-/// How a breaker came to be open.
+/// The circumstances in which a breaker opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Opening {
-    /// When.
+pub struct BreakerTrip {
+    /// The time at which the breaker opened.
     pub at: LogTime,
-    /// Why, in words.
+    /// A human-readable reason.
     pub reason: Arc<str>,
-    /// What was counted then.
+    /// The node counts when the breaker opened.
     pub counts: BreakerCounts,
-    /// Since when the share has stayed low; none: it does not.
+    /// The time since which the share of failing nodes has stayed low, if it has.
     pub calm_since: Option<LogTime>,
 }
 
-/// An operator decides in a breaker's place.
+/// An operator's override, which forces a breaker open or closed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BreakerOverride {
-    /// Open: losses and replacements are stopped; closed: they go on.
+    /// Whether the breaker is forced open (blocking) rather than closed.
     pub open: bool,
-    /// When it was set.
+    /// The time at which the override was set.
     pub at: LogTime,
-    /// Until when it holds.
+    /// The override's expiry time.
     pub until: LogTime,
-    /// Why.
+    /// The operator's reason.
     pub reason: Arc<str>,
-    /// Who set it.
+    /// The actor that set the override.
     pub actor: Arc<str>,
 }
 
-/// Stops losses and replacements of a group while so many of its nodes are in trouble that the cause is likely not
-/// theirs. One that was never opened nor overridden has no record.
+/// Blocks loss declarations and replacements while so many nodes fail that the cause is probably
+/// shared. A breaker that was never opened or overridden has no record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Breaker {
     /// Raised by each change of the record.
     pub revision: Revision,
-    /// Some: it is open, unless an override says otherwise.
-    pub opening: Option<Opening>,
-    /// When losses last went on again: silence from before does not count against a node.
+    /// Set while the breaker is tripped. An override takes precedence.
+    pub opening: Option<BreakerTrip>,
+    /// The time at which the breaker last stopped blocking. Earlier missed heartbeats do not count
+    /// against a node.
     pub resumed_at: Option<LogTime>,
-    /// The last override, which may have run out.
+    /// The last override, which may have expired.
     pub forced: Option<BreakerOverride>,
 }
 
 impl Breaker {
-    /// The override that holds.
+    /// Returns the override, unless it has expired.
     pub fn force(&self, now: LogTime) -> Option<&BreakerOverride> {
         self.forced.as_ref().filter(|forced| forced.until > now)
     }
 
-    /// Whether an operator has it that losses and replacements go on.
+    /// Returns whether an active override forces the breaker closed.
     pub fn is_forced_closed(&self, now: LogTime) -> bool {
         self.force(now).is_some_and(|forced| !forced.open)
     }
 
-    /// Whether losses and replacements are stopped.
+    /// Returns whether the breaker blocks loss declarations and replacements.
     pub fn is_open(&self, now: LogTime) -> bool {
         self.force(now).map_or(self.opening.is_some(), |forced| forced.open)
     }
 
-    /// Since when, if it is.
+    /// Returns the time at which the breaker opened, if it is open.
     pub fn open_since(&self, now: LogTime) -> Option<LogTime> {
         match (self.force(now), &self.opening) {
             (Some(forced), _) if !forced.open => None,
@@ -172,7 +176,7 @@ impl Breaker {
         }
     }
 
-    /// Why it is open, or forced closed.
+    /// Returns the reason that the breaker is open or overridden.
     pub fn reason(&self, now: LogTime) -> &str {
         match (self.force(now), &self.opening) {
             (Some(forced), _) => &forced.reason,
@@ -181,13 +185,15 @@ impl Breaker {
         }
     }
 
-    /// From when on silence counts again, an override to open that ran out by itself included.
+    /// Returns the time from which missed heartbeats count again, including after a forced-open
+    /// override expires.
     pub fn resumed(&self, now: LogTime) -> Option<LogTime> {
         let ran_out = self.forced.as_ref().filter(|forced| forced.open && forced.until <= now);
         self.resumed_at.max(ran_out.map(|forced| forced.until))
     }
 
-    /// When nothing depends on its record any more; none: something does.
+    /// Returns when the record can be dropped, or `None` while the breaker is open or has an
+    /// override.
     pub(crate) fn forgotten_at(&self) -> Option<LogTime> {
         let is_at_rest = self.opening.is_none() && self.forced.is_none();
         is_at_rest.then(|| self.resumed_at.unwrap_or_default().plus_ms(RETAIN_BREAKERS_MS))

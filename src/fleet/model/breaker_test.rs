@@ -10,8 +10,8 @@ fn forced(open: bool, until_ms: u64) -> Option<BreakerOverride> {
     })
 }
 
-fn opening() -> Option<Opening> {
-    Some(Opening {
+fn opening() -> Option<BreakerTrip> {
+    Some(BreakerTrip {
         at: LogTime::from_ms(5),
         reason: "o".into(),
         counts: BreakerCounts::default(),
@@ -19,9 +19,8 @@ fn opening() -> Option<Opening> {
     })
 }
 
-/// Without it an override would be weaker than the breaker, or outlive its time.
 #[test]
-fn an_override_decides_until_it_runs_out() {
+fn override_takes_precedence_until_it_expires() {
     let table = [
         (None, None, false, None, ""),
         (opening(), None, true, Some(5), "o"),
@@ -35,14 +34,13 @@ fn an_override_decides_until_it_runs_out() {
     for (opening, forced, open, since, reason) in table {
         let breaker = Breaker { opening, forced, ..Breaker::default() };
         let since = since.map(LogTime::from_ms);
-        let told = (breaker.is_open(now), breaker.open_since(now), breaker.reason(now));
-        assert_eq!(told, (open, since, reason), "{breaker:?}");
+        let actual = (breaker.is_open(now), breaker.open_since(now), breaker.reason(now));
+        assert_eq!(actual, (open, since, reason), "{breaker:?}");
     }
 }
 
-/// Without it the end of a forced stop would declare at once lost whoever was silent meanwhile.
 #[test]
-fn silence_counts_from_the_end_of_a_forced_stop() {
+fn missed_heartbeats_count_from_expiry_of_a_forced_open_override() {
     let breaker = |forced| Breaker { forced, ..Breaker::default() };
     let now = LogTime::from_ms(20);
     assert_eq!(breaker(forced(true, 15)).resumed(now), Some(LogTime::from_ms(15)));
@@ -53,9 +51,8 @@ fn silence_counts_from_the_end_of_a_forced_stop() {
     assert_eq!(both.resumed(now), resumed_at);
 }
 
-/// Without it one breaker would stand for two zones, because agents name their regions as they like.
 #[test]
-fn zones_are_shown_apart() {
+fn zone_names_with_slashes_get_distinct_breaker_keys() {
     let key = |provider: &str, region: &str, zone: &str| {
         let zone = Zone { provider: provider.into(), region: region.into(), zone: zone.into() };
         BreakerKey::zone(&zone).name.to_string()

@@ -2,45 +2,45 @@ use navarch_proto::fleet::PoolSpec;
 
 use crate::time::{LogTime, ms_or_zero};
 
-/// Until when a pool is not scaled by load, up and down; none: nothing holds that way.
+/// A pool's autoscaling cooldowns. `None` means no cooldown in that direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Cooldown {
-    /// No step up before it.
+    /// The earliest time of the next scale-up.
     pub up: Option<LogTime>,
-    /// No step down before it.
+    /// The earliest time of the next scale-down.
     pub down: Option<LogTime>,
 }
 
 impl Cooldown {
-    /// After a change by load, up or down: either way waits for its own time, which is the pool's common one unless
-    /// its configuration says another.
+    /// Starts both cooldowns after an autoscaling change. Each direction uses its configured
+    /// duration, or else the pool's common one.
     pub(crate) fn begin(spec: &PoolSpec, now: LogTime) -> Self {
         let until = |own: Option<u64>| Some(now.plus_ms(own.unwrap_or(spec.cooldown_ms)));
         Self { up: until(spec.scale_up_cooldown_ms), down: until(spec.scale_down_cooldown_ms) }
     }
 
-    /// Whether one deadline holds for both ways.
+    /// Returns whether both directions have the same deadline.
     pub fn is_common(self) -> bool {
         self.up == self.down
     }
 
-    /// When the first way opens.
+    /// Returns the earlier of the two deadlines.
     pub fn earlier(self) -> Option<LogTime> {
         self.up.min(self.down)
     }
 
-    /// When both ways are open.
+    /// Returns the later of the two deadlines.
     pub fn later(self) -> Option<LogTime> {
         self.up.max(self.down)
     }
 
-    /// As records keep it: the later deadline, by which a reader goes that knows one only, and, where they differ, both.
+    /// Encodes the later deadline, which older readers use, and both deadlines if they differ.
     pub(crate) fn to_record(self) -> (u64, Option<u64>, Option<u64>) {
         let own = |at| (!self.is_common()).then_some(ms_or_zero(at));
         (ms_or_zero(self.later()), own(self.up), own(self.down))
     }
 
-    /// The way back.
+    /// Decodes the output of `to_record`.
     pub(crate) fn from_record((common, up, down): (u64, Option<u64>, Option<u64>)) -> Self {
         let until = |own: Option<u64>| LogTime::optional(own.unwrap_or(common));
         Self { up: until(up), down: until(down) }
@@ -51,9 +51,8 @@ impl Cooldown {
 mod tests {
     use super::*;
 
-    /// Without it a snapshot would lengthen or forget a cooldown, or an older build scale too early.
     #[test]
-    fn records_keep_both_and_older_readers_the_later() {
+    fn record_keeps_both_cooldowns_and_gives_old_readers_the_later() {
         let at = |ms: u64| LogTime::optional(ms);
         for (up, down, common) in [(0, 0, 0), (5, 5, 5), (5, 9, 9), (9, 5, 9), (0, 7, 7), (7, 0, 7)]
         {
@@ -67,9 +66,8 @@ mod tests {
         assert_eq!((older.up, older.down, older.is_common()), (at(5), at(5), true));
     }
 
-    /// Without it a pool that sets one key alone would lose the other way's cooldown.
     #[test]
-    fn each_way_falls_back_to_the_common_time() {
+    fn each_direction_falls_back_to_the_common_cooldown() {
         let now = LogTime::from_ms(1_000);
         for (up, down, expected) in [
             (None, None, (1_300, 1_300)),

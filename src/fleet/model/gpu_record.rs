@@ -7,46 +7,46 @@ use crate::{
     time::LogTime,
 };
 
-/// Something that happened to a GPU, or several of the same soon after one another.
+/// An incident of a GPU. Repeats in quick succession are merged into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GpuIncident {
-    /// What it was.
+    /// The kind of incident.
     pub kind: GpuIncidentKind,
-    /// When it, or the first of them, happened.
+    /// The time of the first occurrence.
     pub at: LogTime,
-    /// When the last of them did.
+    /// The time of the last occurrence.
     pub last_at: LogTime,
-    /// How many they are.
+    /// The number of occurrences.
     pub count: u32,
-    /// The node that the GPU was in; empty: not known.
+    /// The node that the GPU was in, or empty if unknown.
     pub node_id: Arc<str>,
     /// The fault, the repair or the reason.
     pub text: Arc<str>,
 }
 
-/// What happened to a GPU, the earliest first, at most [`MAX_GPU_INCIDENTS`].
+/// A GPU's incident history, oldest first, with at most [`MAX_GPU_INCIDENTS`] entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GpuRecord {
     incidents: Vec<GpuIncident>,
 }
 
 impl GpuRecord {
-    /// With these incidents, the earliest first.
+    /// Creates a history from incidents sorted oldest first.
     pub(crate) fn new(incidents: Vec<GpuIncident>) -> Self {
         Self { incidents }
     }
 
-    /// All of them, the earliest first.
+    /// Returns the incidents, oldest first.
     pub fn incidents(&self) -> &[GpuIncident] {
         &self.incidents
     }
 
-    /// When something last happened to it.
+    /// Returns the time of the GPU's latest incident.
     pub(crate) fn last_at(&self) -> Option<LogTime> {
         self.incidents.iter().map(|incident| incident.last_at).max()
     }
 
-    /// Adds an incident. A fault that comes again and again is one line, so that it hides nothing else.
+    /// Adds an incident. Repeats of a fault are merged so that they do not evict other incidents.
     pub(crate) fn add(&mut self, incident: GpuIncident) {
         let same = |one: &&mut GpuIncident| {
             let joins = match one.kind {
@@ -85,9 +85,8 @@ mod tests {
         GpuIncident { kind, at, last_at: at, count: 1, node_id, text }
     }
 
-    /// Without it a program that fails again and again would push the repairs of its GPU out of the record.
     #[test]
-    fn the_same_fault_is_one_line_and_each_repair_its_own() {
+    fn repeated_faults_are_merged_but_repairs_are_not() {
         let mut record = GpuRecord::default();
         for at_ms in 0..1_000 {
             record.add(incident(GpuIncidentKind::Fault, at_ms, "xid 13"));

@@ -12,40 +12,41 @@ use crate::{
     time::LogTime,
 };
 
-/// What a node's health reports say, and whether an unhealthy one still stands.
+/// A node's health according to its reports, including any latched unhealthy verdict.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
-    /// The last report's verdict; unknown before the first one and after the latch was cleared.
+    /// The last report's verdict. Unknown before the first report and after the latch is cleared.
     pub verdict: HealthStatus,
-    /// An unhealthy verdict stands until an operator clears it or the machine is replaced.
+    /// Whether an unhealthy verdict is latched. It stays until an operator clears it or the machine
+    /// is replaced.
     pub latched: bool,
-    /// The rule or the check that decided: of the verdict that latched, else of the last one.
+    /// The rule or check behind the latched verdict, or otherwise behind the last verdict.
     pub rule: Arc<str>,
-    /// What that rule said.
+    /// The reason that the deciding rule or check gave.
     pub reason: Arc<str>,
-    /// The event that the rule decided on, when it first did; none: a check decided.
+    /// The event that first triggered the rule, or `None` if a check decided.
     pub event: Option<Arc<DecidingEvent>>,
-    /// The other rules and checks that found it unhealthy while it was latched, in the order in which they did.
+    /// Other rules and checks that found the node unhealthy while it was latched, oldest first.
     pub also: Arc<[HealthFinding]>,
-    /// Unhealthy reports in a row. After an unhealthy event verdict every report counts, because an event
-    /// is sent once; otherwise a report with checks, and not unhealthy, sets it back to 0.
+    /// Consecutive unhealthy reports. After an unhealthy event every report counts, because an
+    /// event is sent only once. Otherwise a report whose checks pass resets the count.
     pub unhealthy_reports: u32,
-    /// When the first unhealthy event verdict since the last clearing came; none: no such.
+    /// The time of the first unhealthy event verdict since the last clearing, if any.
     pub unhealthy_event_at: Option<LogTime>,
-    /// When the verdict came that stands; none: none does.
+    /// The time of the latched verdict, if any.
     pub latched_at: Option<LogTime>,
 }
 
 /// An unhealthy verdict of one rule or check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealthFinding {
-    /// Which one.
+    /// The name of the rule or check.
     pub rule: Arc<str>,
-    /// What it said first.
+    /// The first reason that the rule or check gave.
     pub reason: Arc<str>,
-    /// The event that it first decided on; none: it is a check.
+    /// The event that first triggered the rule, or `None` for a check.
     pub event: Option<Arc<DecidingEvent>>,
-    /// When it first did.
+    /// The time of the first unhealthy verdict.
     pub at: LogTime,
 }
 
@@ -68,29 +69,29 @@ fn describe(rule: &str, reason: &str, event: Option<&DecidingEvent>) -> String {
     }
 }
 
-/// A judged health report.
+/// An evaluated health report.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Report<'a> {
-    /// Worst of the check results.
+    /// The worst check result.
     pub(crate) checks: HealthStatus,
-    /// Worst of the policy over the events.
+    /// The worst policy verdict on the events.
     pub(crate) events: HealthStatus,
-    /// Worst of everything.
+    /// The overall worst verdict.
     pub(crate) verdict: HealthStatus,
     pub(crate) rule: &'a str,
     pub(crate) reason: &'a str,
     pub(crate) event: Option<&'a DecidingEvent>,
-    /// The other rules and checks by which it is unhealthy.
+    /// Other rules and checks that found the node unhealthy.
     pub(crate) also: &'a [fleet::HealthFinding],
 }
 
 impl Health {
-    /// What a report makes of it.
+    /// Returns the health that results from applying `report`.
     pub(crate) fn after(&self, report: Report<'_>, now: LogTime) -> Self {
         let verdict = report.verdict.max(report.checks).max(report.events);
         let requested = report.event.is_some_and(|event| !event.requested_by.is_empty());
         let mut next = match requested && self.is_found_by(report.rule) {
-            // Asked for again it is done again.
+            // A repeated repair request replaces the earlier one, so that the repair runs again.
             true => self.cleared_of(report.rule),
             false => self.clone(),
         };
@@ -101,23 +102,24 @@ impl Health {
         next.unhealthy_reports = if counts {
             self.unhealthy_reports.saturating_add(1)
         } else if report.checks == HealthStatus::Unknown {
-            // Events come apart from the checks, and say nothing of those that failed.
+            // A report with only events does not show that failed checks have recovered.
             self.unhealthy_reports
         } else {
             0
         };
-        // A report that judged nothing leaves the verdict as it is.
+        // A report with an unknown verdict leaves the current verdict unchanged.
         if verdict != HealthStatus::Unknown {
             next.verdict = verdict;
         }
         let unhealthy = verdict == HealthStatus::Unhealthy;
-        // What took the node out stays named, so that whoever clears a rule's verdicts finds it.
+        // A latched node keeps its first rule, so that clearing that rule's verdicts finds the
+        // node.
         if !next.latched && verdict != HealthStatus::Unknown {
             next.latched = unhealthy;
             next.latched_at = unhealthy.then_some(now);
             next.rule = stored(report.rule, MAX_REASON_BYTES);
             next.reason = stored(report.reason, MAX_REASON_BYTES);
-            // Reported again and again it is the same news, and no change of the record.
+            // A repeated identical finding must not change the record.
             if unhealthy || (&next.rule, &next.reason) != (&self.rule, &self.reason) {
                 next.event = report.event.map(|event| Arc::new(kept(event, now)));
             }
@@ -128,7 +130,7 @@ impl Health {
         next
     }
 
-    /// Notes by which rules and checks a report is unhealthy that have not been found before.
+    /// Adds the report's unhealthy findings that are not yet recorded.
     fn join(&mut self, report: Report<'_>, now: LogTime) {
         let others = report.also.iter();
         let others = others.map(|one| (one.rule.as_str(), one.reason.as_str(), one.event.as_ref()));
@@ -148,7 +150,7 @@ impl Health {
         }
     }
 
-    /// The rules and checks by which an unhealthy verdict stands, in the order in which they decided; none: none does.
+    /// Returns the rules and checks behind the latched verdict, oldest first.
     pub fn standing_rules(&self) -> impl Iterator<Item = &Arc<str>> {
         let first = self.latched.then_some(&self.rule);
         first.into_iter().chain(self.also.iter().map(|finding| &finding.rule))
@@ -165,41 +167,41 @@ impl Health {
         first.into_iter().chain(self.also.iter().map(HealthFinding::description)).collect()
     }
 
-    /// Whether an unhealthy verdict stands by that rule or check.
+    /// Returns whether `rule` has an active unhealthy verdict on the node.
     pub fn is_found_by(&self, rule: &str) -> bool {
         let rule = cut(rule, MAX_REASON_BYTES);
-        self.standing_rules().any(|standing| **standing == *rule)
+        self.standing_rules().any(|active| **active == *rule)
     }
 
-    /// Whether an operator asked for a repair.
+    /// Returns whether an operator requested a repair.
     pub fn is_repair_requested(&self) -> bool {
         self.events().any(|event| !event.requested_by.is_empty())
     }
 
-    /// The events that rules decided on, that of the first rule first.
+    /// Returns the deciding events, starting with the first rule's.
     pub(crate) fn events(&self) -> impl Iterator<Item = &DecidingEvent> {
         let others = self.also.iter().filter_map(|finding| finding.event.as_deref());
         self.event.as_deref().into_iter().chain(others)
     }
 
-    /// When the cloud takes the machine away, as it has told; none: it has not.
+    /// Returns the time at which the provider will reclaim the machine, if it announced one.
     pub fn leaves_at(&self) -> Option<LogTime> {
-        let told = self.events().filter_map(|event| event.leaves_at);
-        told.map(|at| LogTime::from_ms(to_unix_ms(&at))).min()
+        let announced = self.events().filter_map(|event| event.leaves_at);
+        announced.map(|at| LogTime::from_ms(to_unix_ms(&at))).min()
     }
 
-    /// The rules and checks beside the first, on one line.
+    /// Returns the additional rules and checks as a comma-separated list.
     pub(crate) fn also_line(&self) -> String {
         self.also.iter().map(|finding| &*finding.rule).collect::<Vec<_>>().join(", ")
     }
 
-    /// What an operator's clearing makes of it: nobody has judged the node since.
+    /// Returns the health after an operator clears it, which equals that of an unevaluated node.
     pub(crate) fn cleared() -> Self {
         Self::default()
     }
 
-    /// What is left once the verdict of one rule or check is cleared. If no event that was found before is left, what
-    /// waits for more reports, or for time after an event, begins anew.
+    /// Returns the health with one rule's or check's verdict removed. If the earliest unhealthy
+    /// event changes, the report count and event timer restart.
     pub(crate) fn cleared_of(&self, rule: &str) -> Self {
         let rule = cut(rule, MAX_REASON_BYTES);
         let mut next = self.clone();
@@ -225,7 +227,7 @@ impl Health {
     }
 }
 
-/// An event as the record keeps it.
+/// Returns a truncated and timestamped copy of an event for storage.
 fn kept(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
     DecidingEvent {
         event_type: event.event_type,
@@ -241,7 +243,7 @@ fn kept(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
     }
 }
 
-/// How events and messages name a verdict.
+/// Returns the verdict's name for events and messages.
 pub(crate) fn verdict_word(verdict: HealthStatus) -> &'static str {
     match verdict {
         HealthStatus::Unknown => "unknown",

@@ -2,7 +2,8 @@ use HealthStatus::{Degraded, Healthy, Unhealthy, Unknown};
 
 use super::*;
 
-/// Applies `(checks, events)` reports one after the other and tells `(verdict, latched, count)` of each.
+/// Applies `(checks, events)` reports in sequence and returns `(verdict, latched, count)` after
+/// each.
 fn replay(reports: &[(HealthStatus, HealthStatus)]) -> Vec<(HealthStatus, bool, u32)> {
     let mut health = Health::default();
     reports
@@ -23,9 +24,8 @@ fn replay(reports: &[(HealthStatus, HealthStatus)]) -> Vec<(HealthStatus, bool, 
         .collect()
 }
 
-/// Every verdict of checks by every verdict of events, on a fresh node.
 #[test]
-fn first_report_table() {
+fn first_report_takes_the_worst_of_checks_and_events() {
     for checks in [Unknown, Healthy, Degraded, Unhealthy] {
         for events in [Unknown, Healthy, Degraded, Unhealthy] {
             let worst = checks.max(events);
@@ -39,27 +39,26 @@ fn first_report_table() {
     }
 }
 
-/// An XID is sent once: without this, a node with a dead GPU is never replaced at a threshold of 2.
+/// An XID is sent only once, so later reports must count for the node to reach the replacement
+/// threshold.
 #[test]
-fn an_event_counts_with_every_later_report() {
+fn every_report_after_an_unhealthy_event_counts_as_unhealthy() {
     assert_eq!(
         replay(&[(Healthy, Unhealthy), (Healthy, Unknown), (Healthy, Healthy)]),
         [(Unhealthy, true, 1), (Healthy, true, 2), (Healthy, true, 3)]
     );
 }
 
-/// A check that failed once and passed again must not add up over days to a replacement.
 #[test]
-fn a_passing_check_resets_failed_checks_but_not_the_latch() {
+fn passing_check_resets_the_unhealthy_count_but_not_the_latch() {
     assert_eq!(
         replay(&[(Unhealthy, Unknown), (Unhealthy, Unknown), (Degraded, Unknown)]),
         [(Unhealthy, true, 1), (Unhealthy, true, 2), (Degraded, true, 0)]
     );
 }
 
-/// Events are reported apart from the checks: without it a GPU that throws errors between its checks is never replaced for these.
 #[test]
-fn events_alone_do_not_reset_failed_checks() {
+fn event_only_report_does_not_reset_the_unhealthy_count() {
     assert_eq!(
         replay(&[
             (Unhealthy, Unknown),
@@ -71,9 +70,8 @@ fn events_alone_do_not_reset_failed_checks() {
     );
 }
 
-/// The operator must see the rule that took the node out, not the last thing that was fine.
 #[test]
-fn the_latching_rule_stays_named() {
+fn later_reports_keep_the_latching_rule_and_event() {
     let xid = DecidingEvent { code: 79, message: "x".repeat(300), ..DecidingEvent::default() };
     let latching = Report {
         checks: Unknown,
@@ -100,14 +98,15 @@ fn the_latching_rule_stays_named() {
     let at = LogTime::from_ms(5).to_timestamp();
     assert_eq!((event.code, event.message.len(), event.reported_at), (79, 256, Some(at)));
     let later = health.after(latching, LogTime::from_ms(9));
-    assert_eq!(later.event, health.event, "the same again is no change of the event");
+    assert_eq!(later.event, health.event, "a repeated report keeps the first event");
     assert_eq!(health.unhealthy_event_at, LogTime::optional(5));
     assert_eq!(Health::cleared(), Health::default());
 }
 
-/// Without it a verdict that an older build took would look new to whoever waits for new ones, and open a breaker.
+/// Older builds stored no latch time. Adding one would make the verdict appear new and could open a
+/// breaker.
 #[test]
-fn an_undated_verdict_stays_undated() {
+fn latched_verdict_without_a_time_is_not_given_one() {
     let latched = Health { latched: true, rule: "old".into(), ..Health::default() };
     let report = Report {
         checks: Unhealthy,
@@ -122,9 +121,8 @@ fn an_undated_verdict_stays_undated() {
     assert_eq!((&*health.rule, &*health.also_line(), health.latched_at), ("old", "nvml", None));
 }
 
-/// Without it rules that are renamed again and again would fill a node's record.
 #[test]
-fn what_else_was_found_is_bounded() {
+fn additional_findings_are_bounded() {
     let mut health = Health::default();
     for number in 0..100 {
         let rule = format!("rule-{number}");
@@ -142,9 +140,8 @@ fn what_else_was_found_is_bounded() {
     assert_eq!((&*health.rule, health.also.len()), ("rule-0", MAX_FINDINGS));
 }
 
-/// An agent that reports nothing must not be able to wash a bad verdict away.
 #[test]
-fn a_report_without_results_changes_no_verdict() {
+fn report_without_results_keeps_the_verdict() {
     assert_eq!(
         replay(&[(Degraded, Unknown), (Unknown, Unknown)]),
         [(Degraded, false, 0), (Degraded, false, 0)]

@@ -12,72 +12,74 @@ use crate::{
     time::LogTime,
 };
 
-/// A rented machine, from the decision to order it until a while after it is gone.
+/// The record of a cloud machine, from its launch request until some time after its termination.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Instance {
-    /// Ours: the order's idempotency key, name and tag.
+    /// Navarch's id, which is also the launch request's idempotency key, name and tag.
     pub id: InstanceId,
     /// The pool it counts towards.
     pub pool: PoolName,
-    /// Who is asked for it.
+    /// The provider that launches the machine.
     pub provider: ProviderName,
-    /// The provider's region: asked for, then as bought.
+    /// The requested region, replaced by the actual region after launch.
     pub region: Arc<str>,
-    /// The provider's zone: asked for, then as bought.
+    /// The requested zone, replaced by the actual zone after launch.
     pub zone: Arc<str>,
-    /// What was ordered of the two, where the provider chose or named it otherwise.
+    /// The requested location, if it differs from the one that the provider reported.
     pub ordered: Option<Arc<OrderedLocation>>,
-    /// The provider's own name of the type.
+    /// The instance type, in the provider's naming.
     pub instance_type: Arc<str>,
-    /// Where it is in its life.
+    /// The lifecycle state.
     pub state: InstanceState,
-    /// The provider's id of the machine; none: not known (yet).
+    /// The provider's machine id, once known.
     pub provider_ref: Option<ProviderRef>,
-    /// The node that runs on it, or ran last.
+    /// The node that runs on the instance, or last ran on it.
     pub node_id: Option<NodeId>,
-    /// The exact body that the provider is asked with, each time.
+    /// The exact body of the launch request, reused for every retry.
     pub request_body: Bytes,
-    /// The instance that it takes the place of.
+    /// The instance that this one replaces.
     pub replaces: Option<InstanceId>,
-    /// The order that takes its place while it still runs: the two count one towards the pool's size.
+    /// This instance's pending replacement. The two count as one toward the pool's size.
     pub replaced_by: Option<InstanceId>,
     /// Raised by each change of the record.
     pub revision: Revision,
-    /// When the order was decided on.
+    /// The time at which the launch request was recorded.
     pub created_at: LogTime,
-    /// When its provider first reported it as running, if that was before its node registered. Not recorded below level 2.
+    /// The time at which the provider first reported the machine as running, if that preceded node
+    /// registration. Not recorded below level 2.
     pub booted_at: Option<LogTime>,
-    /// When its node first registered.
+    /// The time at which the instance's node first registered.
     pub ready_at: Option<LogTime>,
-    /// When the present state began.
+    /// The time at which the instance entered its current state.
     pub state_since: LogTime,
-    /// When the provider confirmed that it is gone.
+    /// The time at which the provider confirmed the termination.
     pub terminated_at: Option<LogTime>,
     /// The reason of the last change.
     pub status_message: Arc<str>,
-    /// US dollars; 0: not known.
+    /// The hourly price in US dollars, or 0 if unknown.
     pub price_per_hour: f64,
-    /// Since when it costs money, as its provider says; none: it does not.
+    /// The start of billing, if the provider reported it.
     pub rented_at: Option<LogTime>,
-    /// GPUs in the machine, as its provider says; 0: not known.
+    /// The GPU count that the provider reported, or 0 if unknown.
     pub gpu_count: u32,
-    /// Why it failed; unspecified: it did not.
+    /// The cause of failure, or `Unspecified` if the instance has not failed.
     pub failure: FailureKind,
-    /// Whether the machine may have had work before its node joined: an operator adopted it, or it was found after a restore. Rules
-    /// for new machines, such as the preflight, do not apply to it. Always false below level 2.
+    /// Whether the machine may have had work before its node joined: an operator adopted it, or it
+    /// was found after a restore. Rules for new machines, such as the preflight, do not apply to
+    /// it. Always false below level 2.
     pub adopted: bool,
 }
 
-/// Where a machine was ordered.
+/// The location in an instance's launch request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OrderedLocation {
-    /// The region; empty: the provider was to choose.
+    /// The requested region. Empty lets the provider choose.
     pub region: Arc<str>,
-    /// The zone; empty: the provider was to choose.
+    /// The requested zone. Empty lets the provider choose.
     pub zone: Arc<str>,
 }
 
-/// Where a machine is rented, and of what type; in the provider's own words.
+/// An instance's provider, location and type, in the provider's naming.
 pub(crate) struct InstanceLocation {
     pub(crate) provider: ProviderName,
     pub(crate) region: Arc<str>,
@@ -86,7 +88,7 @@ pub(crate) struct InstanceLocation {
 }
 
 impl Instance {
-    /// A record that begins now: no machine, no node, no price.
+    /// Creates a record without a machine, node or price.
     pub(crate) fn begin(
         id: InstanceId,
         pool: PoolName,
@@ -124,12 +126,12 @@ impl Instance {
         }
     }
 
-    /// Since when its machine costs money, as far as is known.
+    /// Returns the start of billing, falling back to the record's creation time.
     pub fn rented_from(&self) -> LogTime {
         self.rented_at.unwrap_or(self.created_at)
     }
 
-    /// Where and of what type it was ordered.
+    /// Returns the location and type from the launch request.
     pub fn launch_place(&self) -> LaunchPlace {
         let (region, zone) = match &self.ordered {
             Some(ordered) => (&ordered.region, &ordered.zone),
@@ -143,8 +145,8 @@ impl Instance {
         }
     }
 
-    /// Whether its provider may have a machine for it that costs money: unless an answer or a complete
-    /// listing said that there is none.
+    /// Returns whether a billed machine may exist. This is true until a response or complete
+    /// listing from the provider rules it out.
     pub fn may_have_machine(&self) -> bool {
         match self.state {
             InstanceState::Provisioning
@@ -159,12 +161,12 @@ impl Instance {
         }
     }
 
-    /// Whether it counts towards the pool's occupancy, which the maximum bounds.
+    /// Returns whether the instance counts toward the pool's occupancy, which `max_nodes` limits.
     pub fn occupies(&self) -> bool {
         self.may_have_machine()
     }
 
-    /// Whether it has a machine that may work, or an order that may bring one.
+    /// Returns whether the instance is provisioning, pending registration or running.
     pub fn is_live(&self) -> bool {
         match self.state {
             InstanceState::Provisioning
@@ -174,23 +176,23 @@ impl Instance {
         }
     }
 
-    /// Whether it runs until its replacement does.
+    /// Returns whether the instance is running and has a pending replacement.
     pub fn is_being_replaced(&self) -> bool {
         self.state == InstanceState::Running && self.replaced_by.is_some()
     }
 
-    /// Whether nothing more can be expected to happen to it, so that retention drops it in time.
+    /// Returns whether the instance has no machine left, so that retention may drop its record.
     pub fn is_finished(&self) -> bool {
         !self.may_have_machine()
     }
 
-    /// The state after `step`, or why it is refused.
+    /// Returns the state after `step`, or the reason that the step is invalid.
     pub(crate) fn next(&self, step: InstanceStep) -> Result<InstanceState, &'static str> {
         let machine = if self.may_have_machine() { Machine::Present } else { Machine::Absent };
         next_state(self.state, machine, step)
     }
 
-    /// Enters a state.
+    /// Moves to `state` and updates the timestamps.
     pub(crate) fn enter(&mut self, state: InstanceState, now: LogTime) {
         if self.state == state {
             return;

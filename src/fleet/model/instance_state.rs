@@ -2,25 +2,25 @@ use std::fmt;
 
 use navarch_proto::fleet::FailureKind;
 
-/// Where a rented machine is in its life.
+/// The lifecycle state of an instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InstanceState {
-    /// The order is in the log; the provider has not answered it for good.
+    /// The launch request is recorded, and the provider has given no final response.
     Provisioning,
-    /// Bought; its agent has not registered.
+    /// The machine is launched, but its agent has not registered.
     PendingRegistration,
-    /// Its agent registered.
+    /// The machine's agent has registered.
     Running,
-    /// To be given back; the provider has not confirmed that it is gone.
+    /// Termination is requested but not yet confirmed by the provider.
     Terminating,
-    /// The provider confirmed that it is gone.
+    /// The provider confirmed the termination.
     Terminated,
-    /// The order or the machine failed.
+    /// The launch request or the machine failed.
     Failed,
 }
 
 impl InstanceState {
-    /// All of them, in the order of a life.
+    /// All states, in lifecycle order.
     pub const ALL: [Self; 6] = [
         Self::Provisioning,
         Self::PendingRegistration,
@@ -51,21 +51,22 @@ pub(crate) enum Machine {
     Absent,
 }
 
-/// What may happen to an instance.
+/// An input to the instance state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum InstanceStep {
-    /// The provider sold a machine, or a sold one turned up.
-    Buy,
-    /// An agent registered on it.
+    /// The provider launched a machine, possibly after the launch timed out.
+    Launch,
+    /// An agent registered on the machine.
     Join,
     Fail(FailureKind),
-    /// It is to be given back.
+    /// Termination is requested.
     Terminate,
-    /// The provider confirms that it is gone.
+    /// The provider confirmed the termination.
     ConfirmGone,
 }
 
-/// The transition table: the state after `step`, or why it is refused. An equal state is no change.
+/// The transition table. Returns the state after `step`, which may be unchanged, or the reason that
+/// the step is invalid.
 pub(crate) fn next_state(
     state: InstanceState,
     machine: Machine,
@@ -76,19 +77,19 @@ pub(crate) fn next_state(
         InstanceState::PendingRegistration => from_pending(step),
         InstanceState::Running => from_running(step),
         InstanceState::Terminating => match step {
-            InstanceStep::Buy | InstanceStep::Terminate => Ok(InstanceState::Terminating),
+            InstanceStep::Launch | InstanceStep::Terminate => Ok(InstanceState::Terminating),
             InstanceStep::ConfirmGone => Ok(InstanceState::Terminated),
             InstanceStep::Join => Err("it is being given back"),
             InstanceStep::Fail(_) => Err("it is being given back; wait for the provider"),
         },
         InstanceState::Terminated => match step {
-            // A machine that turns up late is given back.
-            InstanceStep::Buy => Ok(InstanceState::Terminating),
+            // A machine that appears late is terminated.
+            InstanceStep::Launch => Ok(InstanceState::Terminating),
             InstanceStep::Terminate | InstanceStep::ConfirmGone => Ok(InstanceState::Terminated),
             InstanceStep::Join | InstanceStep::Fail(_) => Err("its machine is gone"),
         },
         InstanceState::Failed => match (step, machine) {
-            (InstanceStep::Buy, _) | (InstanceStep::Terminate, Machine::Present) => {
+            (InstanceStep::Launch, _) | (InstanceStep::Terminate, Machine::Present) => {
                 Ok(InstanceState::Terminating)
             }
             (InstanceStep::Terminate, Machine::Absent) => Err("it has no machine"),
@@ -100,8 +101,8 @@ pub(crate) fn next_state(
 
 fn from_provisioning(step: InstanceStep) -> Result<InstanceState, &'static str> {
     match step {
-        InstanceStep::Buy => Ok(InstanceState::PendingRegistration),
-        // The agent was faster than the purchase's result, which makes it running.
+        InstanceStep::Launch => Ok(InstanceState::PendingRegistration),
+        // The agent registered before the launch response, which will make the instance running.
         InstanceStep::Join => Ok(InstanceState::Provisioning),
         InstanceStep::Fail(kind) => match kind {
             FailureKind::Capacity
@@ -126,7 +127,7 @@ fn from_provisioning(step: InstanceStep) -> Result<InstanceState, &'static str> 
 
 fn from_pending(step: InstanceStep) -> Result<InstanceState, &'static str> {
     match step {
-        InstanceStep::Buy => Ok(InstanceState::PendingRegistration),
+        InstanceStep::Launch => Ok(InstanceState::PendingRegistration),
         InstanceStep::Join => Ok(InstanceState::Running),
         InstanceStep::Fail(kind) => match kind {
             FailureKind::Stale | FailureKind::Vanished | FailureKind::Ended => {
@@ -151,7 +152,7 @@ fn from_pending(step: InstanceStep) -> Result<InstanceState, &'static str> {
 
 fn from_running(step: InstanceStep) -> Result<InstanceState, &'static str> {
     match step {
-        InstanceStep::Buy | InstanceStep::Join => Ok(InstanceState::Running),
+        InstanceStep::Launch | InstanceStep::Join => Ok(InstanceState::Running),
         InstanceStep::Fail(kind) => match kind {
             FailureKind::Vanished
             | FailureKind::Ended

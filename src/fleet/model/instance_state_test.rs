@@ -1,6 +1,6 @@
 use super::*;
 
-/// The rows' states: every state, and a failed record with and without its machine.
+/// The starting states: every state, with `Failed` both with and without a machine.
 const ROWS: [(InstanceState, Machine); 7] = [
     (InstanceState::Provisioning, Machine::Absent),
     (InstanceState::PendingRegistration, Machine::Present),
@@ -11,7 +11,8 @@ const ROWS: [(InstanceState, Machine); 7] = [
     (InstanceState::Failed, Machine::Absent),
 ];
 
-/// `.` refused, `=` stays, or the first letter of what it becomes: P(ending), R, G(iven back), T, F.
+/// Encodes a transition: `.` rejected, `=` unchanged, `P` pending, `R` running, `G` terminating,
+/// `T` terminated, `F` failed.
 fn letter(state: InstanceState, machine: Machine, step: InstanceStep) -> char {
     match next_state(state, machine, step) {
         Err(_) => '.',
@@ -25,12 +26,12 @@ fn letter(state: InstanceState, machine: Machine, step: InstanceStep) -> char {
     }
 }
 
-/// A transition that the table does not name could buy twice, or forget a machine that costs money.
 #[test]
-fn transition_table() {
-    // provisioning, pending, running, terminating, terminated, failed with a machine, failed without
+fn instance_transitions_match_the_expected_table() {
+    // Columns: provisioning, pending, running, terminating, terminated, failed with a machine,
+    // failed without.
     let table = [
-        (InstanceStep::Buy, "P===GGG"),
+        (InstanceStep::Launch, "P===GGG"),
         (InstanceStep::Join, "=R=...."),
         (InstanceStep::Terminate, ".GG==G."),
         (InstanceStep::ConfirmGone, "...T=.."),

@@ -1,10 +1,10 @@
-//! GPUs and metadata of a node, packed: decoded they take several times the memory, and the GPUs of a machine say the
-//! same of themselves again and again.
+//! Packed storage of a node's GPUs and metadata. The decoded form takes several times the memory,
+//! and a machine's GPUs share most field values.
 
 use navarch_proto::{api::GpuInfo, fleet::NodeInventory};
 use prost::{DecodeError, Message as _};
 
-/// Encodes an inventory; what all of its GPUs have in common is written once.
+/// Encodes an inventory, storing the fields common to all GPUs once.
 pub(crate) fn pack(mut inventory: NodeInventory) -> Vec<u8> {
     if let [first, others @ ..] = inventory.gpus.as_mut_slice()
         && !others.is_empty()
@@ -34,7 +34,7 @@ fn share<T: Default + PartialEq>(
     }
 }
 
-/// Decodes what [`pack`] made.
+/// Decodes the output of [`pack`].
 pub(crate) fn unpack(packed: &[u8]) -> Result<NodeInventory, DecodeError> {
     let mut inventory = NodeInventory::decode(packed)?;
     if let Some(mut common) = inventory.common.take() {
@@ -48,18 +48,18 @@ pub(crate) fn unpack(packed: &[u8]) -> Result<NodeInventory, DecodeError> {
     Ok(inventory)
 }
 
-/// The UUIDs of the GPUs in what [`pack`] made. Nothing else is decoded.
+/// Decodes only the GPU UUIDs from the output of [`pack`].
 pub(crate) fn uuids(packed: &[u8]) -> Result<impl Iterator<Item = String> + use<>, DecodeError> {
-    /// One field of `NodeInventory`.
+    /// The `gpus` field of `NodeInventory`.
     #[derive(prost::Message)]
     struct Gpus(#[prost(message, repeated, tag = "1")] Vec<Uuid>);
-    /// One field of `GpuInfo`.
+    /// The `uuid` field of `GpuInfo`.
     #[derive(prost::Message)]
     struct Uuid(#[prost(string, tag = "2")] String);
     Ok(Gpus::decode(packed)?.0.into_iter().map(|uuid| uuid.0))
 }
 
-/// A field has its value in the common GPU or in each, never in both.
+/// Copies a field from `common` to `gpu`, if it is set. A value is never stored in both.
 fn fill<T: Clone + Default + PartialEq>(
     gpu: &mut GpuInfo,
     common: &mut GpuInfo,
@@ -89,9 +89,8 @@ mod tests {
         }
     }
 
-    /// Without it a node would come back with other GPUs than its agent told.
     #[test]
-    fn what_is_packed_comes_back() {
+    fn inventory_round_trips_through_pack_and_unpack() {
         let all_alike = (0..8).map(|index| gpu(index, "NVIDIA H100 80GB HBM3", 80 << 30)).collect();
         let mixed = vec![gpu(0, "H100", 80), gpu(1, "", 80), gpu(2, "A100", 0)];
         let nameless = vec![gpu(0, "", 0), gpu(1, "", 0)];
@@ -102,9 +101,8 @@ mod tests {
         }
     }
 
-    /// Without it a fleet of 8-GPU machines would take half as much memory again.
     #[test]
-    fn gpus_that_are_alike_say_so_once() {
+    fn packing_identical_gpus_saves_at_least_40_percent() {
         let gpus: Vec<_> =
             (0..8).map(|index| gpu(index, "NVIDIA H100 80GB HBM3", 80 << 30)).collect();
         let plain = NodeInventory { gpus, ..Default::default() };
@@ -112,9 +110,9 @@ mod tests {
         assert!(packed.len() * 10 < plain_bytes * 6, "{} of {plain_bytes}", packed.len());
     }
 
-    /// Without it an older snapshot could not be read.
+    /// Older snapshots store inventories without a common GPU.
     #[test]
-    fn an_inventory_that_shares_nothing_is_read_as_it_is() {
+    fn unpack_accepts_an_inventory_without_common_fields() {
         let gpus = vec![gpu(0, "H100", 80), gpu(1, "H100", 80)];
         let plain = NodeInventory { gpus, ..Default::default() };
         assert_eq!(unpack(&plain.encode_to_vec()).unwrap(), plain);

@@ -7,16 +7,16 @@ use crate::{
     time::LogTime,
 };
 
-/// Where and of what type a machine is ordered, in the provider's own words.
+/// The provider, location and instance type of a launch request, in the provider's naming.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaunchPlace {
-    /// Who sells it.
+    /// The provider that receives the request.
     pub provider: ProviderName,
-    /// The region that is ordered; empty: the provider chooses.
+    /// The requested region. Empty lets the provider choose.
     pub region: Arc<str>,
-    /// The zone that is ordered; empty: the provider chooses.
+    /// The requested zone. Empty lets the provider choose.
     pub zone: Arc<str>,
-    /// Of what type.
+    /// The requested instance type.
     pub instance_type: Arc<str>,
 }
 
@@ -30,28 +30,30 @@ impl fmt::Display for LaunchPlace {
     }
 }
 
-/// Machines that a pool bought in one place and that never served: they did not register, or were unhealthy or lost soon after.
-/// A single machine is tried then, at first at once, and after each further failure later.
+/// A pool's consecutive launches at one location that never became ready: they did not register, or
+/// soon became unhealthy or lost. The pool then tries one machine at a time, immediately at first
+/// and then with growing backoff.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaunchFailures {
-    /// Where they were ordered.
+    /// The location of the failed launches.
     pub place: LaunchPlace,
-    /// How many in a row.
+    /// The number of consecutive failed machines.
     pub machines: u32,
-    /// Tries in a row; what was ordered before a pause is of the same try.
+    /// The number of consecutive attempts. Machines launched before the same backoff count as one
+    /// attempt.
     pub tries: u32,
-    /// When the last pause began.
+    /// The start of the current backoff.
     pub since: LogTime,
-    /// Nothing is ordered there before it.
+    /// The earliest time of the next launch at this location.
     pub until: LogTime,
-    /// The last of the machines.
+    /// The last instance that failed.
     pub last: InstanceId,
-    /// What was wrong with it.
+    /// The last instance's failure reason.
     pub reason: Arc<str>,
 }
 
 impl LaunchFailures {
-    /// "1 machine", or "3 machines in a row".
+    /// Formats the count as "1 machine" or "3 machines in a row".
     pub fn in_a_row(&self) -> String {
         match self.machines {
             1 => "1 machine".to_owned(),
@@ -59,7 +61,7 @@ impl LaunchFailures {
         }
     }
 
-    /// After one more machine that never served.
+    /// Returns the record after one more machine never became ready.
     pub(crate) fn after(
         before: Option<&Self>,
         machine: &Instance,
@@ -81,7 +83,7 @@ impl LaunchFailures {
                 Self { tries, since: before.since, until: before.until, ..after }
             }
             Some(_) | None => {
-                // A single machine may be unlucky; the next one in a row is no accident.
+                // The first failure may be chance, so the backoff starts with the second.
                 let doublings = tries.checked_sub(1);
                 let pauses = doublings.map_or(0, |doublings| 2_u64.saturating_pow(doublings));
                 let pause_ms = first_pause_ms.saturating_mul(pauses.min(LONGEST_LAUNCH_BACKOFF));

@@ -2,32 +2,32 @@ use std::sync::Arc;
 
 use crate::time::LogTime;
 
-/// Whether a node is heard.
+/// Whether a node is sending heartbeats.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Liveness {
-    /// Within its time-out.
+    /// The last heartbeat is within the timeout.
     #[default]
     Beating,
-    /// Silent for longer.
+    /// The node was declared lost after its heartbeat timeout.
     Lost(Loss),
 }
 
-/// The loss of a node.
+/// The details of a lost node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// When it was declared.
+    /// The time at which the node was declared lost.
     pub at: LogTime,
-    /// The last heartbeat before it; none: there never was one. A later one clears the loss.
+    /// The last heartbeat before the loss, if any. A later heartbeat clears the loss.
     pub last_seen: Option<LogTime>,
-    /// Why it was declared.
+    /// The reason that the node was declared lost.
     pub reason: Arc<str>,
 }
 
-/// When a node was last heard from, as the last digest tells; kept apart from the record.
+/// A node's last heartbeat as of the last digest. It is stored separately from the node record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastSeen {
-    /// When, by the leader's clock.
+    /// The time of the heartbeat, by the leader's clock.
     pub at: LogTime,
-    /// Mean GPU utilisation in percent, 0 to 100; none: not known.
+    /// Mean GPU utilization from 0 to 100 percent, if known.
     pub utilization: Option<u8>,
 }

@@ -1,37 +1,36 @@
-//! The fleet's records and what may become of them.
+//! The fleet's records and their state transitions.
 //!
-//! | file | principal type |
+//! | module | main type |
 //! |---|---|
 //! | `node` | [`Node`]: a GPU machine as its agent registered it |
-//! | `earlier_requests` | [`EarlierRequests`]: under which requests a node registered, or changed its health, lately |
+//! | `recent_request_ids` | [`RecentRequestIds`]: ids of a node's recent registrations and reports |
 //! | `inventory` | a node's GPUs and metadata, packed |
-//! | `scheduling_state` | [`SchedulingState`]: what people decided about a node, with its transition table |
-//! | `scheduler_status` | [`SchedulerStatus`]: what its scheduler says of a node |
-//! | `health` | [`Health`]: what reports say about a node, and the latch |
-//! | `node_history` | [`NodeHistory`]: the health events that a node reported lately |
-//! | `gpu_record` | [`GpuRecord`]: what happened to a GPU |
-//! | `rule_remark` | [`RuleRemark`]: what was said of a health rule that decided nothing |
-//! | `liveness` | [`Liveness`]: whether a node beats; [`LastSeen`] is kept apart from the record |
-//! | `instance` | [`Instance`]: a rented machine, from the order on |
+//! | `scheduling_state` | [`SchedulingState`]: cordon and drain state, with its transition table |
+//! | `scheduler_status` | [`SchedulerStatus`]: a node's status in its scheduler |
+//! | `health` | [`Health`]: a node's health verdict and latch |
+//! | `node_history` | [`NodeHistory`]: a node's recent health events |
+//! | `gpu_record` | [`GpuRecord`]: a GPU's incident history |
+//! | `rule_notice` | [`RuleNotice`]: a notice about a shadowed or failed health rule |
+//! | `liveness` | [`Liveness`]: whether a node is lost; [`LastSeen`] is stored separately |
+//! | `instance` | [`Instance`]: a cloud machine, from its launch request on |
 //! | `instance_state` | [`InstanceState`] with its transition table |
-//! | `cooldown` | [`Cooldown`]: until when a pool is not scaled by load, up and down |
-//! | `quarantined_gpu` | [`QuarantinedGpu`]: what no machine may have again for a while |
-//! | `pool` | [`Pool`]: desired capacity; [`PoolCounts`]: what there is |
-//! | `pool_metrics` | [`PoolMetrics`]: what was told of a pool from outside |
-//! | `node_command` | [`NodeCommand`]: an order to an agent, with its transition table |
-//! | `spending_key` | [`SpendingKey`]: whose machines cost something, and when |
-//! | `alert` | [`Alert`]: something that wants a person |
-//! | `token` | [`Token`]: what admits a person or a program |
-//! | `adoption` | [`Adoption`]: a fleet that was restored and stands still |
+//! | `cooldown` | [`Cooldown`]: a pool's scale-up and scale-down cooldowns |
+//! | `quarantined_gpu` | [`QuarantinedGpu`]: a GPU that is rejected in new machines |
+//! | `pool` | [`Pool`]: desired capacity; [`PoolCounts`]: actual capacity |
+//! | `pool_metrics` | [`PoolMetrics`]: metrics pushed by external systems |
+//! | `node_command` | [`NodeCommand`]: a command for an agent, with its transition table |
+//! | `spending_key` | [`SpendingKey`]: the day, pool and provider of a cost |
+//! | `alert` | [`Alert`]: a condition that needs an operator's attention |
+//! | `token` | [`Token`]: an API token |
+//! | `adoption` | [`Adoption`]: adopt mode after a restore |
 //! | `backoff` | [`Backoff`]: a pause after capacity failures |
-//! | `breaker` | [`Breaker`]: what stops losses and replacements of a [`BreakerScope`] |
+//! | `breaker` | [`Breaker`]: blocks loss declarations and replacements in a [`BreakerScope`] |
 
 mod adoption;
 mod alert;
 mod backoff;
 mod breaker;
 mod cooldown;
-mod earlier_requests;
 mod gpu_record;
 mod health;
 mod instance;
@@ -45,7 +44,8 @@ mod node_history;
 mod pool;
 mod pool_metrics;
 mod quarantined_gpu;
-mod rule_remark;
+mod recent_request_ids;
+mod rule_notice;
 mod scheduler_status;
 mod scheduling_state;
 mod spending_key;
@@ -55,10 +55,9 @@ pub use adoption::Adoption;
 pub use alert::Alert;
 pub use backoff::{Backoff, BackoffKey};
 pub use breaker::{
-    Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, Opening, Zone,
+    Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip, Zone,
 };
 pub use cooldown::Cooldown;
-pub(crate) use earlier_requests::{EarlierRequest, EarlierRequests};
 pub use gpu_record::{GpuIncident, GpuRecord};
 pub(crate) use health::Report;
 pub(crate) use health::verdict_word;
@@ -76,16 +75,17 @@ pub(crate) use node_command::type_word;
 pub use node_command::{CommandState, NodeCommand};
 pub use node_history::{NodeHistory, RememberedEvent};
 pub use pool::{Pool, PoolCounts};
-pub use pool_metrics::{PoolMetrics, Told};
+pub use pool_metrics::{PoolMetrics, ReportedValue};
 #[allow(deprecated, reason = "programs that use the old names go on working")]
 pub use quarantined_gpu::GivenUpGpu;
 pub(crate) use quarantined_gpu::Quarantine;
 pub use quarantined_gpu::QuarantinedGpu;
-pub use rule_remark::{RuleRemark, RuleRemarkKey};
+pub(crate) use recent_request_ids::{EarlierRequest, RecentRequestIds};
+pub use rule_notice::{RuleNotice, RuleNoticeKey};
 pub use scheduler_status::SchedulerStatus;
 #[allow(deprecated, reason = "programs that use the old names go on working")]
 pub use scheduling_state::Administrative;
-pub(crate) use scheduling_state::AdministrativeStep;
+pub(crate) use scheduling_state::SchedulingStep;
 pub use scheduling_state::{Drain, SchedulingState};
 pub use spending_key::SpendingKey;
 pub(crate) use spending_key::cost_by_day;

@@ -5,7 +5,9 @@ use navarch_proto::{
     fleet::NodeInventory,
 };
 
-use super::{EarlierRequests, Health, Liveness, SchedulerStatus, SchedulingState, Zone, inventory};
+use super::{
+    Health, Liveness, RecentRequestIds, SchedulerStatus, SchedulingState, Zone, inventory,
+};
 use crate::{
     ids::{InstanceId, NodeId, NodeNumber, PoolName, Revision},
     limits::MAX_REASON_BYTES,
@@ -18,16 +20,18 @@ pub const POOL_LABEL: &str = "pool";
 /// The label under which an agent names the instance that it runs on.
 pub const INSTANCE_LABEL: &str = "navarch.instance";
 
-/// A GPU machine as its agent registered it, with its three facts apart.
+/// A GPU machine as its agent registered it. Scheduling state, health and liveness are tracked
+/// independently.
 ///
-/// Clones share their texts; a fleet of 200,000 must fit in memory, so the inventory stays packed.
+/// A fleet of 200,000 nodes must fit in memory, so clones share strings and the inventory stays
+/// packed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    /// The agent's name of it.
+    /// The id that the agent reports.
     pub id: NodeId,
-    /// How digests name it.
+    /// The node's number in heartbeat digests.
     pub number: NodeNumber,
-    /// The provider that the agent names; may be empty, as may the next three.
+    /// The provider that the agent reports. This, the region, the zone and the type may be empty.
     pub provider: Arc<str>,
     /// The provider's region.
     pub region: Arc<str>,
@@ -39,58 +43,60 @@ pub struct Node {
     pub inventory: Arc<[u8]>,
     /// How many GPUs the inventory holds.
     pub gpu_count: u32,
-    /// The pool it counts towards: its instance's, else the one that its label names.
+    /// The node's pool, from its instance or else from its `pool` label.
     pub pool: Option<PoolName>,
-    /// Since when it counts towards that pool: what happened to it before is no business of who has the pool. Not kept at level 0.
+    /// The time at which the node entered its pool. Pool-scoped callers cannot see earlier history.
+    /// Not set at level 0.
     pub pool_since: LogTime,
-    /// It joined with a token of that pool, and cannot go to another by itself.
+    /// Whether the node joined with a pool-scoped token and so cannot change its pool.
     pub keeps_pool: bool,
-    /// The instance it runs on; none: a standalone node, which is somebody else's machine.
+    /// The node's instance, or `None` for a standalone node whose machine Navarch does not manage.
     pub instance_id: Option<InstanceId>,
     /// Raised by each registration.
     pub incarnation: u64,
     /// Raised by each change of the record.
     pub revision: Revision,
-    /// When it last registered.
+    /// The time of the last registration.
     pub registered_at: LogTime,
-    /// Under which request id it last registered; a retry under the same one changes nothing.
+    /// The request id of the last registration. A retry with the same id changes nothing.
     pub last_request_id: Arc<str>,
-    /// Under which ones it registered before: their late tries change nothing either.
-    pub(crate) earlier_requests: EarlierRequests,
-    /// The request of the last report that changed the health, so that a retry of it counts once.
+    /// Request ids of earlier registrations, used to ignore delayed duplicates.
+    pub(crate) earlier_requests: RecentRequestIds,
+    /// The request id of the last report that changed the health, so that a retry counts once.
     pub last_report_id: Arc<str>,
-    /// The requests of those before it: their late tries must not count again either.
-    pub(crate) earlier_reports: EarlierRequests,
-    /// BLAKE3 of the secret with which its agent speaks; none: it has none of its own.
+    /// Request ids of earlier reports, used to ignore delayed duplicates.
+    pub(crate) earlier_reports: RecentRequestIds,
+    /// The BLAKE3 hash of the agent's per-node secret, if it has one.
     pub secret: Option<Arc<[u8; 32]>>,
-    /// The same of the one that it will speak with, which admits as well.
+    /// The BLAKE3 hash of the agent's next secret, which is also accepted.
     pub next_secret: Option<Arc<[u8; 32]>>,
-    /// What people decided.
+    /// The cordon and drain state.
     pub administrative: SchedulingState,
-    /// Why they did.
+    /// The reason for the cordon and drain state.
     pub administrative_reason: Arc<str>,
-    /// It is cordoned until it has passed its first check; whatever people decide ends that.
+    /// Whether the node is cordoned until its preflight check passes. Any operator decision clears
+    /// this.
     pub awaits_preflight: bool,
-    /// Since when it is cordoned as a spare; any other decision about the node ends that.
+    /// The time at which the node was cordoned as a spare. Any other scheduling change clears this.
     pub spare_since: Option<LogTime>,
-    /// It was a spare when its last drain began.
+    /// Whether the node was a spare when its last drain began.
     pub(crate) spare_before_drain: bool,
-    /// What its scheduler says of it; none: nothing of note.
+    /// The node's status in its scheduler, or `None` if all fields have default values.
     pub scheduler: Option<Arc<SchedulerStatus>>,
-    /// What its reports say.
+    /// The node's health according to its reports.
     pub health: Health,
-    /// Whether it is heard.
+    /// Whether the node is sending heartbeats.
     pub liveness: Liveness,
 }
 
 impl Node {
-    /// What is known of the secrets that admit its agent.
+    /// Returns the hashes of the secrets that the node's agent may authenticate with.
     pub fn secrets(&self) -> impl Iterator<Item = &[u8; 32]> {
         [&self.secret, &self.next_secret].into_iter().filter_map(|hash| hash.as_deref())
     }
 
-    /// The wire's status: terminated, else draining, else unhealthy (latched or lost), else cordoned, else
-    /// active.
+    /// Returns the API status. The precedence is terminated, draining, unhealthy (latched or lost),
+    /// cordoned, active.
     pub fn status(&self) -> NodeStatus {
         match self.administrative {
             SchedulingState::Terminated => NodeStatus::Terminated,
@@ -105,12 +111,12 @@ impl Node {
         }
     }
 
-    /// The wire's health: the last verdict, but a lost node shows as unhealthy.
+    /// Returns the API health status: the last verdict, or unhealthy if the node is lost.
     pub fn health_status(&self) -> HealthStatus {
         if self.is_lost() { HealthStatus::Unhealthy } else { self.health.verdict }
     }
 
-    /// Has it count towards a pool, by the rules of a level.
+    /// Assigns the node to a pool and, from level 1 on, records the time of the change.
     pub(crate) fn enter_pool(&mut self, pool: Option<PoolName>, level: u32, now: LogTime) {
         if self.pool != pool && level > 0 {
             self.pool_since = now;
@@ -118,17 +124,23 @@ impl Node {
         self.pool = pool;
     }
 
-    /// Whether its machine is gone.
+    /// Returns whether the node's machine is terminated.
     pub fn is_gone(&self) -> bool {
         self.administrative == SchedulingState::Terminated
     }
 
-    /// Whether an unhealthy verdict stands, of which anything can come: whose machine is gone is past it.
-    pub fn stands_unhealthy(&self) -> bool {
+    /// Returns whether the node has a latched unhealthy verdict and is not terminated.
+    pub fn has_unhealthy_verdict(&self) -> bool {
         self.health.latched && !self.is_gone()
     }
 
-    /// Whether it is silent for longer than its time-out.
+    /// The old name of [`Self::has_unhealthy_verdict`].
+    #[deprecated(since = "0.3.0", note = "renamed to `has_unhealthy_verdict`")]
+    pub fn stands_unhealthy(&self) -> bool {
+        self.has_unhealthy_verdict()
+    }
+
+    /// Returns whether the node was declared lost for missing heartbeats.
     pub fn is_lost(&self) -> bool {
         match self.liveness {
             Liveness::Lost(_) => true,
@@ -136,7 +148,7 @@ impl Node {
         }
     }
 
-    /// Why it is as it is: the reason of the fact that decides its status.
+    /// Returns the reason for the node's current status.
     pub fn reason(&self) -> &str {
         match (self.status(), &self.liveness) {
             (NodeStatus::Unhealthy, Liveness::Lost(loss)) if !self.health.latched => &loss.reason,
@@ -145,36 +157,36 @@ impl Node {
         }
     }
 
-    /// Why it is replaced while it is unhealthy.
+    /// Returns the reason to record when the node is replaced for being unhealthy.
     pub fn replacement_reason(&self) -> Arc<str> {
         let reason = format!("node {} is unhealthy: {}", self.id, self.health.reason);
         stored(&reason, MAX_REASON_BYTES)
     }
 
-    /// Where it is.
+    /// Returns the node's provider, region and zone.
     pub fn zone_key(&self) -> Zone {
         let Self { provider, region, zone, .. } = self;
         Zone { provider: provider.clone(), region: region.clone(), zone: zone.clone() }
     }
 
-    /// Whether anybody has to look at it: any status but active.
+    /// Returns whether the node's status is anything other than active.
     pub fn wants_attention(&self) -> bool {
         self.status() != NodeStatus::Active
     }
 
-    /// Tells one boot of its machine from another; empty: its agent does not say.
+    /// Returns the id of the machine's current boot, or an empty string if the agent reports none.
     pub fn boot_id(&self) -> String {
         self.inventory().metadata.map(|metadata| metadata.boot_id).unwrap_or_default()
     }
 
-    /// GPUs and metadata, decoded.
+    /// Decodes the node's GPUs and metadata.
     pub fn inventory(&self) -> NodeInventory {
-        // The bytes are our own encoding; a state that holds others does not load.
+        // Decoding cannot fail: this crate encoded the bytes, and snapshot loading validates them.
         inventory::unpack(&self.inventory).unwrap_or_default()
     }
 }
 
-/// How events and messages name a status.
+/// Returns the status's name for events and messages.
 pub(crate) fn status_word(status: NodeStatus) -> &'static str {
     match status {
         NodeStatus::Unknown => "unknown",

@@ -7,52 +7,52 @@ use crate::{
     time::LogTime,
 };
 
-/// An order to a node's agent.
+/// A command for a node's agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCommand {
-    /// Its id, minted before the log.
+    /// The command's id, assigned by the proposer.
     pub id: CommandId,
-    /// Whom it is for.
+    /// The target node.
     pub node_id: NodeId,
-    /// What is ordered.
+    /// The type of command.
     pub command_type: NodeCommandType,
-    /// With what.
+    /// The command's parameters.
     pub parameters: BTreeMap<String, String>,
-    /// How far it has come.
+    /// The command's progress.
     pub state: CommandState,
-    /// When it was issued.
+    /// The time at which the command was issued.
     pub issued_at: LogTime,
-    /// When it ended; none: it has not.
+    /// The time at which the command finished, if it has.
     pub finished_at: Option<LogTime>,
-    /// When it expires.
+    /// The time at which the command expires.
     pub deadline: LogTime,
-    /// What the agent says of it, at most 64 KiB.
+    /// The output that the agent reported, at most 64 KiB.
     pub output: Arc<str>,
-    /// What went wrong, at most 64 KiB.
+    /// The error that the agent reported, at most 64 KiB.
     pub error: Arc<str>,
-    /// Who issued it.
+    /// The actor that issued the command.
     pub actor: Arc<str>,
-    /// The log index of its entry: its order among all commands.
+    /// The index of the log entry that issued the command, used for sorting.
     pub sequence: u64,
 }
 
-/// How far a node command has come.
+/// The progress of a node command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandState {
-    /// Waits for its node.
+    /// The command awaits delivery to the agent.
     Queued,
-    /// Handed to the agent, not acknowledged.
+    /// The agent received the command but has not acknowledged it.
     Delivered,
-    /// Done.
+    /// The command succeeded.
     Succeeded,
-    /// The agent could not.
+    /// The agent reported a failure.
     Failed,
     /// The deadline passed without an acknowledgement.
     Expired,
 }
 
 impl CommandState {
-    /// Whether an agent still has to acknowledge it.
+    /// Returns whether the command still awaits an acknowledgment.
     pub fn is_open(self) -> bool {
         match self {
             Self::Queued | Self::Delivered => true,
@@ -60,8 +60,8 @@ impl CommandState {
         }
     }
 
-    /// The transition table: the state after `step`. An equal result is no change; nothing is refused,
-    /// because an agent repeats itself until it is heard, and the first end of a command is its end.
+    /// The transition table. No step is rejected, because agents retry until acknowledged. A
+    /// finished command keeps its first result.
     pub(crate) fn next(self, step: CommandStep) -> Self {
         match self {
             Self::Queued | Self::Delivered => match step {
@@ -87,7 +87,7 @@ impl fmt::Display for CommandState {
     }
 }
 
-/// What may happen to a node command.
+/// An input to the command state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommandStep {
     /// Handed to an agent that will acknowledge it.
@@ -102,7 +102,7 @@ pub(crate) enum CommandStep {
     Expire,
 }
 
-/// How events and messages name a type.
+/// Returns the command type's name for events and messages.
 pub(crate) fn type_word(command_type: NodeCommandType) -> &'static str {
     match command_type {
         NodeCommandType::Unknown => "unknown",
@@ -118,11 +118,10 @@ pub(crate) fn type_word(command_type: NodeCommandType) -> &'static str {
 mod tests {
     use super::*;
 
-    /// A late or repeated acknowledgement must not turn one result into another.
     #[test]
-    fn transition_table() {
+    fn command_transitions_keep_the_first_final_state() {
         use CommandState::{Delivered, Expired, Failed, Queued, Succeeded};
-        // queued, delivered, succeeded, failed, expired
+        // Columns: queued, delivered, succeeded, failed, expired.
         let table = [
             (CommandStep::Deliver, [Delivered, Delivered, Succeeded, Failed, Expired]),
             (CommandStep::HandOut, [Succeeded, Succeeded, Succeeded, Failed, Expired]),

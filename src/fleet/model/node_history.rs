@@ -5,47 +5,48 @@ use crate::{
     time::LogTime,
 };
 
-/// A health event as a node's history keeps it.
+/// A health event in a node's history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RememberedEvent {
-    /// When it was first reported, by the fleet's time.
+    /// The log time at which the event was first reported.
     pub at: LogTime,
-    /// The same event reported again has the same one.
+    /// A deduplication key, equal for repeated reports of the same event.
     pub identity: u64,
-    /// What kind of trouble it was.
+    /// The type of health event.
     pub kind: HealthEventType,
-    /// XID number; 0: none.
+    /// The XID number, or 0 if there is none.
     pub code: u32,
     /// The GPU's index, as the agent gave it.
     pub gpu_index: i32,
 }
 
-/// The health events that a node reported lately, the earliest first: what rules over a window look at. Kept for
-/// [`RETAIN_HISTORY_MS`], at most [`MAX_KIND_HISTORY`] of each kind, so that a storm of one kind hides no other.
+/// A node's recent health events, oldest first, for rules over a time window. Events are kept for
+/// [`RETAIN_HISTORY_MS`], and at most [`MAX_KIND_HISTORY`] per kind so that a storm of one kind
+/// cannot evict others.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeHistory {
-    /// The index of the log entry that last added to it; 0: none did.
+    /// The index of the last log entry that added an event, or 0 if none did.
     pub revision: u64,
     events: Vec<RememberedEvent>,
 }
 
 impl NodeHistory {
-    /// With these events, the earliest first.
+    /// Creates a history from events sorted oldest first.
     pub fn new(revision: u64, events: Vec<RememberedEvent>) -> Self {
         Self { revision, events }
     }
 
-    /// All of them, the earliest first.
+    /// Returns the events, oldest first.
     pub fn events(&self) -> &[RememberedEvent] {
         &self.events
     }
 
-    /// Whether it holds an event of that identity.
+    /// Returns whether the history contains an event with this identity.
     pub fn knows(&self, identity: u64) -> bool {
         self.events.iter().any(|event| event.identity == identity)
     }
 
-    /// Adds an event; whether the oldest of its kind had to go.
+    /// Adds an event. Returns whether the oldest event of its kind was evicted.
     pub fn add(&mut self, event: RememberedEvent) -> bool {
         let of_kind = |one: &RememberedEvent| one.kind == event.kind;
         let full = self.events.iter().filter(|one| of_kind(one)).count() >= MAX_KIND_HISTORY;
@@ -56,14 +57,14 @@ impl NodeHistory {
         full
     }
 
-    /// Takes the oldest event out.
+    /// Removes the oldest event.
     pub(crate) fn drop_oldest(&mut self) {
         if !self.events.is_empty() {
             self.events.remove(0);
         }
     }
 
-    /// Forgets what no window reaches any more.
+    /// Removes events that are older than the retention period.
     pub(crate) fn drop_expired(&mut self, now: LogTime) {
         let before = now.minus_ms(RETAIN_HISTORY_MS);
         self.events.retain(|event| event.at >= before);

@@ -20,9 +20,9 @@ fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
         revision: Revision(1),
         registered_at: LogTime::default(),
         last_request_id: Arc::default(),
-        earlier_requests: EarlierRequests::default(),
+        earlier_requests: RecentRequestIds::default(),
         last_report_id: Arc::default(),
-        earlier_reports: EarlierRequests::default(),
+        earlier_reports: RecentRequestIds::default(),
         secret: None,
         next_secret: None,
         administrative,
@@ -36,12 +36,11 @@ fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
     }
 }
 
-/// Old clients see one status: the order in which the three facts decide it is the contract.
 #[test]
-fn status_table() {
+fn status_precedence_is_terminated_draining_unhealthy_cordoned() {
     use NodeStatus::{Active, Cordoned, Draining, Terminated, Unhealthy};
     let draining = SchedulingState::Draining(Drain::default());
-    // (fact, neither, lost, latched, both)
+    // Each row has a scheduling state, then the status when healthy, lost, latched, and both.
     let table = [
         (SchedulingState::Active, [Active, Unhealthy, Unhealthy, Unhealthy]),
         (SchedulingState::Cordoned, [Cordoned, Unhealthy, Unhealthy, Unhealthy]),
@@ -55,18 +54,16 @@ fn status_table() {
     }
 }
 
-/// A wrong reason sends the operator to the wrong machine room.
 #[test]
-fn the_reason_is_of_the_deciding_fact() {
+fn node_reason_comes_from_the_condition_that_sets_its_status() {
     assert_eq!(node(SchedulingState::Active, true, true).reason(), "XID 79");
     assert_eq!(node(SchedulingState::Active, false, true).reason(), "silent");
     assert_eq!(node(SchedulingState::Cordoned, false, false).reason(), "decided");
     assert_eq!(node(SchedulingState::Terminated, true, true).reason(), "decided");
 }
 
-/// A lost node must look bad to clients that know no liveness.
 #[test]
-fn a_lost_node_shows_as_unhealthy() {
+fn lost_node_has_unhealthy_health_status() {
     assert_eq!(node(SchedulingState::Active, false, true).health_status(), HealthStatus::Unhealthy);
     assert_eq!(node(SchedulingState::Active, true, false).health_status(), HealthStatus::Unknown);
 }

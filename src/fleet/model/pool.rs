@@ -8,79 +8,80 @@ use crate::{
     time::LogTime,
 };
 
-/// Desired capacity, as far as it is not configured.
+/// A pool's runtime state, as opposed to its configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Pool {
-    /// Its name in the configuration.
+    /// The pool's name in the configuration.
     pub name: PoolName,
-    /// How many instances it should have.
+    /// The desired number of instances.
     pub target: u32,
-    /// Raised when its configuration, target or hold changes.
+    /// Incremented when the pool's configuration, target or hold changes.
     pub revision: Revision,
-    /// Why it has that target: the last decision.
+    /// The reason for the current target.
     pub reason: Arc<str>,
-    /// Why nothing is bought for it; empty: it is not held.
+    /// The reason that launches are on hold, or empty if they are not.
     pub held_reason: Arc<str>,
-    /// Why machines that should be replaced are not; empty: nothing holds it.
+    /// The reason that replacements are on hold, or empty if they are not.
     pub replacement_held: Arc<str>,
-    /// Why none of its machines is given back; empty: nothing holds them.
+    /// The reason that scale-down is on hold, or empty if it is not.
     pub scale_down_held: Arc<str>,
-    /// Frozen by an operator: nothing is bought, given back, replaced or scaled.
+    /// Whether an operator paused launches, terminations, replacements and scaling.
     pub paused: bool,
-    /// When the pause ends by itself; none: an operator ends it.
+    /// The pause's expiry time, or `None` if an operator must resume the pool.
     pub paused_until: Option<LogTime>,
-    /// The last decision of its strategy, and what it was made from.
+    /// The autoscaler's last decision and its inputs.
     pub decision: Option<Arc<LastDecision>>,
-    /// No scaling by load before it.
+    /// The autoscaling cooldowns.
     pub cooldown: Cooldown,
-    /// The autoscaler keeps off until then.
+    /// The time until which the autoscaler must not change the target.
     pub hold_until: Option<LogTime>,
-    /// Orders decided on, ever: the counter of the round-robin.
+    /// The total number of launch requests, used as the round-robin counter.
     pub choices: u64,
-    /// When machines were given up on to be replaced, within the last hour, the earliest first.
+    /// The times of the last hour's replacements of failed machines, oldest first.
     pub replaced_at: Vec<LogTime>,
-    /// Where machines that it bought never served.
+    /// The locations where the pool's instances never became ready.
     pub launch_failures: Vec<LaunchFailures>,
-    /// The size that orders for the growth of its target have brought it to; further ones are of an hourly budget.
+    /// The size reached by launches for target growth. Other launches count against the hourly
+    /// relaunch limit.
     pub grown_to: u32,
-    /// When machines were ordered by that budget, within the last hour, the earliest first.
+    /// The times of the last hour's relaunches, oldest first.
     pub repurchased_at: Vec<LogTime>,
-    /// What its spares have cost and done; none: it never had one.
+    /// Cost and usage totals of the pool's spares, or `None` if it never had one.
     pub spare_totals: Option<SpareTotals>,
 }
 
 impl Pool {
-    /// Machines in a row that never served, of all places.
+    /// Counts consecutive instances that never became ready, across all locations.
     pub fn failed_launches(&self) -> u32 {
         let machines = self.launch_failures.iter().map(|failures| failures.machines);
         machines.fold(0, u32::saturating_add)
     }
 }
 
-/// What a pool has, counted from its instances.
+/// A pool's instance counts by state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PoolCounts {
-    /// Orders without an answer.
+    /// Launch requests without a response.
     pub provisioning: u32,
-    /// Bought, not registered.
+    /// Launched instances whose agent has not registered.
     pub pending_registration: u32,
-    /// Registered.
+    /// Instances whose agent has registered.
     pub running: u32,
-    /// Being given back.
+    /// Instances being terminated.
     pub terminating: u32,
-    /// Gone, kept for the record.
+    /// Terminated instances whose records are retained.
     pub terminated: u32,
-    /// Failed, with and without a machine.
+    /// Failed instances, with or without a machine.
     pub failed: u32,
-    /// Failed ones whose machine may still be there.
+    /// Failed instances whose machine may still exist.
     pub failed_with_machine: u32,
-    /// Running ones whose replacement is ordered: with it they count one towards the size.
+    /// Running instances with a pending replacement. Each pair counts as one toward the size.
     pub being_replaced: u32,
 }
 
 impl PoolCounts {
-    /// Running, pending registration and provisioning, a machine and its replacement counted once: compared with
-    /// the target.
+    /// Returns the size to compare with the target: running, pending and provisioning instances,
+    /// with each replacement pair counted once.
     pub fn size(&self) -> u32 {
         self.live().saturating_sub(self.being_replaced)
     }
@@ -89,12 +90,12 @@ impl PoolCounts {
         self.provisioning.saturating_add(self.pending_registration).saturating_add(self.running)
     }
 
-    /// Every record whose absence the provider has not confirmed: bounded by the maximum.
+    /// Counts the instances that may have a machine. `max_nodes` limits this number.
     pub fn occupancy(&self) -> u32 {
         self.live().saturating_add(self.terminating).saturating_add(self.failed_with_machine)
     }
 
-    /// All records.
+    /// Counts all of the pool's instance records.
     pub fn records(&self) -> u32 {
         self.live()
             .saturating_add(self.terminating)

@@ -2,24 +2,26 @@ use std::sync::Arc;
 
 use crate::{ids::PoolName, time::LogTime};
 
-/// A GPU of a machine that was given up on as unhealthy: no machine may have it for a while.
+/// A GPU from a machine that failed as unhealthy. New machines with this GPU are rejected until the
+/// quarantine expires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuarantinedGpu {
-    /// The machine's record, which is dropped before the GPU is forgotten; empty: an older build did not keep it.
+    /// The failed instance's id, which outlives that instance's record. Empty if an older build
+    /// wrote this.
     pub instance_id: Arc<str>,
-    /// Why the machine was given up on; empty: not kept.
+    /// The instance's failure reason, or empty if it was not recorded.
     pub reason: Arc<str>,
-    /// When that was; none: not kept.
+    /// The start of the quarantine, if it was recorded.
     pub at: Option<LogTime>,
-    /// Until when it counts.
+    /// The time at which the quarantine expires.
     pub until: LogTime,
 }
 
-/// The same with the pool of that machine, whose record is dropped long before the GPU is forgotten.
+/// A quarantined GPU with its instance's pool, because the instance record is dropped much earlier.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Quarantine {
     pub(crate) gpu: QuarantinedGpu,
-    /// None: an older build did not keep it.
+    /// The instance's pool, or `None` if an older build wrote this.
     pub(crate) pool: Option<PoolName>,
 }
 

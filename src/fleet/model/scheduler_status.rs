@@ -4,34 +4,34 @@ use navarch_proto::fleet::SchedulerNodeRecord;
 
 use crate::{limits::MAX_REASON_BYTES, text::stored};
 
-/// What a scheduler says of a node, as far as it is of note.
+/// A node's status as its scheduler reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchedulerStatus {
-    /// It takes no new work there, because we said so.
+    /// Whether Navarch cordoned the node in the scheduler.
     pub cordoned_by_us: bool,
-    /// Why somebody else has it take none; empty: nobody does.
+    /// The reason for a scheduler cordon set outside Navarch, or empty if there is none.
     pub cordoned_by_others: Arc<str>,
-    /// What its drain waits for; empty: nothing that is known.
+    /// The work that the node's drain is waiting for, or empty if none is known.
     pub waits_for: Arc<str>,
 }
 
 impl SchedulerStatus {
-    /// Out of a record; none: it says nothing of note.
+    /// Converts a record, returning `None` if all fields have default values.
     pub fn of_record(record: &SchedulerNodeRecord) -> Option<Arc<Self>> {
         Self {
             cordoned_by_us: record.cordoned_by_us,
             cordoned_by_others: stored(&record.cordoned_by_others, MAX_REASON_BYTES),
             waits_for: stored(&record.waits_for, MAX_REASON_BYTES),
         }
-        .of_note()
+        .non_default()
     }
 
-    /// The same of a node that waits for nothing.
+    /// Returns a copy with `waits_for` cleared, or `None` if no other field is set.
     pub(crate) fn waiting_for_nothing(&self) -> Option<Arc<Self>> {
-        Self { waits_for: Arc::default(), ..self.clone() }.of_note()
+        Self { waits_for: Arc::default(), ..self.clone() }.non_default()
     }
 
-    fn of_note(self) -> Option<Arc<Self>> {
+    fn non_default(self) -> Option<Arc<Self>> {
         (self != Self::default()).then(|| Arc::new(self))
     }
 }

@@ -2,40 +2,41 @@ use std::fmt;
 
 use crate::time::LogTime;
 
-/// What people and the end of its machine decided about a node. No report and no silence changes it.
+/// A node's cordon, drain and termination state. Health reports and missed heartbeats do not change
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SchedulingState {
-    /// Takes work.
+    /// The node accepts work.
     Active,
-    /// Takes no new work.
+    /// The node accepts no new work.
     Cordoned,
-    /// Gives its work away.
+    /// The node's work is being evicted.
     Draining(Drain),
-    /// Its machine is gone.
+    /// The node's machine is terminated.
     Terminated,
 }
 
-/// How far a drain has come.
+/// The progress of a drain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Drain {
-    /// When waiting ends; none: never.
+    /// The time at which the drain stops waiting, if it has a deadline.
     pub deadline: Option<LogTime>,
-    /// The node was cordoned before, and a refused drain returns it to that.
+    /// Whether the node was cordoned before the drain. A refused drain restores the cordon.
     pub cordoned_before: bool,
-    /// The workload system took notice.
+    /// Whether the workload system accepted the drain.
     pub accepted: bool,
-    /// It is over: the workload system said so, or the deadline passed.
+    /// Whether the drain finished, as reported by the workload system or by reaching the deadline.
     pub drained: bool,
-    /// It was begun for an unhealthy verdict, and ends with it.
+    /// Whether an unhealthy verdict started the drain. Clearing the verdict then cancels it.
     pub for_verdict: bool,
 }
 
-/// What may happen to [`SchedulingState`].
+/// An input to the [`SchedulingState`] state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AdministrativeStep {
+pub(crate) enum SchedulingStep {
     Cordon,
     Uncordon,
-    /// What it was drained for a verdict for is done; what an operator decided holds.
+    /// Undoes a drain for a verdict after the repair, but keeps an operator's cordon.
     Restore,
     Drain {
         deadline: Option<LogTime>,
@@ -43,42 +44,41 @@ pub(crate) enum AdministrativeStep {
     },
     AcceptDrain,
     RefuseDrain,
-    /// The verdict that it was begun for is cleared.
-    CallOffDrain,
+    /// Cancels a drain because the verdict that started it was cleared.
+    CancelDrain,
     FinishDrain,
     Terminate,
 }
 
 impl SchedulingState {
-    /// The transition table: what `step` makes of it, or why it is refused. An equal result is no change.
-    pub(crate) fn next(self, step: AdministrativeStep) -> Result<Self, &'static str> {
+    /// The transition table. Returns the state after `step`, which may be unchanged, or the reason
+    /// that the step is invalid.
+    pub(crate) fn next(self, step: SchedulingStep) -> Result<Self, &'static str> {
         match step {
-            AdministrativeStep::Cordon => self.cordon(),
-            AdministrativeStep::Uncordon => self.uncordon(),
-            AdministrativeStep::Restore => match self {
+            SchedulingStep::Cordon => self.cordon(),
+            SchedulingStep::Uncordon => self.uncordon(),
+            SchedulingStep::Restore => match self {
                 Self::Draining(drain) if drain.for_verdict => Ok(drain.before()),
                 Self::Draining(_) => Ok(Self::Cordoned),
                 Self::Active | Self::Cordoned => Ok(self),
                 Self::Terminated => Err("is terminated"),
             },
-            AdministrativeStep::Drain { deadline, for_verdict } => {
-                self.drain(deadline, for_verdict)
-            }
-            AdministrativeStep::AcceptDrain => {
+            SchedulingStep::Drain { deadline, for_verdict } => self.drain(deadline, for_verdict),
+            SchedulingStep::AcceptDrain => {
                 self.draining().map(|drain| Self::Draining(Drain { accepted: true, ..drain }))
             }
-            AdministrativeStep::FinishDrain => {
+            SchedulingStep::FinishDrain => {
                 self.draining().map(|drain| Self::Draining(Drain { drained: true, ..drain }))
             }
-            AdministrativeStep::RefuseDrain => match self.draining()? {
+            SchedulingStep::RefuseDrain => match self.draining()? {
                 Drain { drained: true, .. } => Err("is drained already; uncordon it instead"),
                 drain => Ok(drain.before()),
             },
-            AdministrativeStep::CallOffDrain => match self.draining()? {
+            SchedulingStep::CancelDrain => match self.draining()? {
                 Drain { for_verdict: false, .. } => Err("drains for another reason"),
                 drain => Ok(drain.before()),
             },
-            AdministrativeStep::Terminate => Ok(Self::Terminated),
+            SchedulingStep::Terminate => Ok(Self::Terminated),
         }
     }
 
@@ -90,7 +90,8 @@ impl SchedulingState {
         }
     }
 
-    /// Cancels a drain, too: whoever uncordons wants the node to take work.
+    /// Uncordons the node. This also cancels a drain, because the caller wants the node to accept
+    /// work.
     fn uncordon(self) -> Result<Self, &'static str> {
         match self {
             Self::Active => Err("is neither cordoned nor draining nor latched unhealthy"),
@@ -104,7 +105,7 @@ impl SchedulingState {
         match self {
             Self::Active => Ok(Self::Draining(fresh)),
             Self::Cordoned => Ok(Self::Draining(Drain { cordoned_before: true, ..fresh })),
-            // Whoever wants it drained for another reason wants it drained without the verdict, too.
+            // A drain requested for another reason must continue after the verdict is cleared.
             Self::Draining(drain) => Ok(Self::Draining(Drain {
                 deadline,
                 for_verdict: drain.for_verdict && for_verdict,
@@ -123,7 +124,7 @@ impl SchedulingState {
 }
 
 impl Drain {
-    /// What the node was before.
+    /// Returns the node's state before the drain.
     fn before(self) -> SchedulingState {
         if self.cordoned_before { SchedulingState::Cordoned } else { SchedulingState::Active }
     }

@@ -21,8 +21,9 @@ const STATES: [SchedulingState; 10] = [
     SchedulingState::Draining(Drain { drained: true, cordoned_before: true, ..FOR_VERDICT }),
 ];
 
-/// One letter a cell: `.` refused, `=` stays, or the state it becomes: A, C, d (draining), D (drained), T.
-fn letter(before: SchedulingState, step: AdministrativeStep) -> char {
+/// Encodes a transition: `.` rejected, `=` unchanged, `A` active, `C` cordoned, `d` draining, `D`
+/// drained, `T` terminated.
+fn letter(before: SchedulingState, step: SchedulingStep) -> char {
     match before.next(step) {
         Err(_) => '.',
         Ok(after) if after == before => '=',
@@ -34,26 +35,25 @@ fn letter(before: SchedulingState, step: AdministrativeStep) -> char {
     }
 }
 
-/// Without the whole table, a state that nobody thought of could be left or entered by accident.
 #[test]
-fn transition_table() {
-    // active, cordoned, draining, draining (cordoned before), accepted, drained, terminated, for a verdict: draining,
-    // drained, drained (cordoned before)
+fn scheduling_state_transitions_match_the_expected_table() {
+    // Columns: active, cordoned, draining, draining (cordoned before), accepted, drained,
+    // terminated, then for a verdict: draining, drained, drained (cordoned before).
     let deadline = LogTime::optional(9);
-    let drain = |deadline, for_verdict| AdministrativeStep::Drain { deadline, for_verdict };
+    let drain = |deadline, for_verdict| SchedulingStep::Drain { deadline, for_verdict };
     let table = [
-        (AdministrativeStep::Cordon, "C=d=dD.dD="),
-        (AdministrativeStep::Uncordon, ".AAAAA.AAA"),
+        (SchedulingStep::Cordon, "C=d=dD.dD="),
+        (SchedulingStep::Uncordon, ".AAAAA.AAA"),
         (drain(deadline, false), "dddddD.dDD"),
         (drain(deadline, true), "dddddD.dDD"),
         (drain(None, false), "dd====.dDD"),
         (drain(None, true), "dd====.==="),
-        (AdministrativeStep::AcceptDrain, "..dd=D.dDD"),
-        (AdministrativeStep::RefuseDrain, "..ACA..A.."),
-        (AdministrativeStep::CallOffDrain, ".......AAC"),
-        (AdministrativeStep::Restore, "==CCCC.AAC"),
-        (AdministrativeStep::FinishDrain, "..DDD=.D=="),
-        (AdministrativeStep::Terminate, "TTTTTT=TTT"),
+        (SchedulingStep::AcceptDrain, "..dd=D.dDD"),
+        (SchedulingStep::RefuseDrain, "..ACA..A.."),
+        (SchedulingStep::CancelDrain, ".......AAC"),
+        (SchedulingStep::Restore, "==CCCC.AAC"),
+        (SchedulingStep::FinishDrain, "..DDD=.D=="),
+        (SchedulingStep::Terminate, "TTTTTT=TTT"),
     ];
     for (step, expected) in table {
         let row: String = STATES.iter().map(|state| letter(*state, step)).collect();
@@ -61,11 +61,10 @@ fn transition_table() {
     }
 }
 
-/// A refused drain that forgot the cordon would put work on a machine that a person took out.
 #[test]
-fn a_cordon_survives_a_refused_drain() {
+fn cordon_survives_a_refused_drain() {
     let draining = SchedulingState::Cordoned
-        .next(AdministrativeStep::Drain { deadline: None, for_verdict: false });
-    let refused = draining.and_then(|state| state.next(AdministrativeStep::RefuseDrain));
+        .next(SchedulingStep::Drain { deadline: None, for_verdict: false });
+    let refused = draining.and_then(|state| state.next(SchedulingStep::RefuseDrain));
     assert_eq!(refused, Ok(SchedulingState::Cordoned));
 }

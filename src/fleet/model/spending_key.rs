@@ -3,18 +3,18 @@ use crate::{
     time::{DAY_MS, LogTime},
 };
 
-/// Whose machines cost something, and when.
+/// The day, pool and provider that a cost is recorded under.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SpendingKey {
-    /// Days since 1 January 1970, of UTC.
+    /// UTC days since 1 January 1970.
     pub day: u32,
     /// The pool that the machines counted towards.
     pub pool: PoolName,
-    /// Who rented them out.
+    /// The provider of the machines.
     pub provider: ProviderName,
 }
 
-/// What a machine costs from one time to another: billionths of a US dollar for each day.
+/// Returns a machine's cost between two times, in nanodollars (USD) per day.
 pub(crate) fn cost_by_day(
     price_per_hour: f64,
     (from, until): (LogTime, LogTime),
@@ -39,9 +39,8 @@ pub(crate) fn cost_by_day(
 mod tests {
     use super::*;
 
-    /// Without it a machine that runs over midnight would be paid for twice, or not at all.
     #[test]
-    fn days_add_up_to_the_whole() {
+    fn cost_is_split_exactly_at_day_boundaries() {
         let at = LogTime::from_ms;
         let (from, until) = (at(DAY_MS / 2), at(DAY_MS * 3 + 3_600_000));
         let days: Vec<_> = cost_by_day(2.5, (from, until)).collect();
@@ -54,7 +53,7 @@ mod tests {
         assert_eq!(
             cost_by_day(f64::MAX, (from, until)).count(),
             4,
-            "what is no price breaks nothing"
+            "an absurd price does not overflow"
         );
     }
 }

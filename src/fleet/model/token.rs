@@ -4,7 +4,7 @@ use navarch_proto::api::TokenRole;
 
 use crate::{scope::Scope, time::LogTime};
 
-/// A role as people write it.
+/// Returns the role's user-facing name.
 pub fn role_word(role: TokenRole) -> &'static str {
     match role {
         TokenRole::Unknown => "unknown",
@@ -15,44 +15,44 @@ pub fn role_word(role: TokenRole) -> &'static str {
     }
 }
 
-/// What admits a person or a program. The group knows a hash of the secret, never the secret.
+/// An API token. Only a hash of its secret is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Token {
-    /// The public part of the secret, by which it is found.
+    /// The public part of the token, used for lookup.
     pub id: Arc<str>,
-    /// How the journal calls whoever has it.
+    /// The token holder's name in the event log.
     pub name: Arc<str>,
-    /// What it admits to.
+    /// The role that the token grants.
     pub role: TokenRole,
-    /// In which pools.
+    /// The pools that the token applies to.
     pub scope: Scope,
-    /// Of one to join with: for what, and how often.
+    /// The restrictions of a join token, or `None` for other roles.
     pub join: Option<JoinTerms>,
     /// BLAKE3 of the secret.
     pub hash: [u8; 32],
-    /// The secret before the last change of it, which still admits for a while.
+    /// The previous secret, which stays valid for a grace period after rotation.
     pub old: Option<OldSecret>,
-    /// When it ends; none: never.
+    /// The token's expiry time, if any.
     pub expires_at: Option<LogTime>,
-    /// When the token was made.
+    /// The token's creation time.
     pub created_at: LogTime,
-    /// When its present secret was.
+    /// The time at which the current secret was set.
     pub secret_at: LogTime,
-    /// By whom.
+    /// The actor that created the token.
     pub created_by: Arc<str>,
 }
 
-/// What machines a token lets in that the group does not know.
+/// Restrictions on the new nodes that a join token may register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinTerms {
-    /// Their ids, with `*` for any text.
+    /// A pattern for node ids, where `*` matches any text.
     pub nodes: Arc<str>,
-    /// How many more; none: any number.
+    /// The remaining number of uses, or `None` if unlimited.
     pub uses_left: Option<u32>,
 }
 
 impl JoinTerms {
-    /// Whether a node of that id may join.
+    /// Returns whether `node_id` matches the pattern.
     pub fn has(&self, node_id: &str) -> bool {
         let Some((first, rest)) = self.nodes.split_once('*') else {
             return *self.nodes == *node_id;
@@ -68,28 +68,28 @@ impl JoinTerms {
     }
 }
 
-/// A secret that was changed.
+/// A token's previous secret after rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OldSecret {
-    /// BLAKE3 of it.
+    /// The BLAKE3 hash of the secret.
     pub hash: [u8; 32],
-    /// Until when it admits.
+    /// The time until which the secret is accepted.
     pub until: LogTime,
 }
 
 impl Token {
-    /// Whether it has ended.
+    /// Returns whether the token has expired.
     pub fn is_expired(&self, now: LogTime) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// When a secret that is made now ends, if it holds for as long as this one was to.
+    /// Returns the expiry time for a secret set at `now` with the same lifetime as the current one.
     pub(crate) fn renewed_until(&self, now: LogTime) -> Option<LogTime> {
         let lifetime = self.expires_at?.as_ms().saturating_sub(self.secret_at.as_ms());
         Some(now.plus_ms(lifetime))
     }
 
-    /// The hashes of the secrets that admit now.
+    /// Returns the hashes of the secrets that are valid at `now`.
     pub fn hashes(&self, now: LogTime) -> impl Iterator<Item = &[u8; 32]> {
         let old = self.old.as_ref().filter(|old| old.until > now).map(|old| &old.hash);
         let present = (!self.is_expired(now)).then_some(&self.hash);
@@ -101,9 +101,8 @@ impl Token {
 mod tests {
     use super::*;
 
-    /// Without it a rack's token would let in machines of others, or refuse its own.
     #[test]
-    fn a_star_stands_for_any_text() {
+    fn star_in_node_pattern_matches_any_text() {
         let has =
             |nodes: &str, id: &str| JoinTerms { nodes: Arc::from(nodes), uses_left: None }.has(id);
         for (nodes, id) in [

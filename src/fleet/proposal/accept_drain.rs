@@ -3,12 +3,12 @@ use navarch_proto::fleet::{AcceptDrain, Accepted};
 use super::shared;
 use crate::{
     event::{Context, EventKind},
-    model::AdministrativeStep,
+    model::SchedulingStep,
     outcome::Refusal,
     state::FleetState,
 };
 
-/// The workload system took notice of a drain and is at it.
+/// Records that the workload system accepted a drain.
 pub(super) fn apply(
     proposal: &AcceptDrain,
     state: &mut FleetState,
@@ -16,7 +16,7 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
-    let next = shared::next_administrative(&node, AdministrativeStep::AcceptDrain)?;
+    let next = shared::next_administrative(&node, SchedulingStep::AcceptDrain)?;
     let reason = node.administrative_reason.clone();
     shared::set_administrative(
         state,

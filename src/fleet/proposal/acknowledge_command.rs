@@ -13,8 +13,8 @@ use crate::{
 
 use super::shared;
 
-/// Records how a command ended on its node. The first end is the end: a late or repeated acknowledgement
-/// is accepted, so that the agent stops repeating it, and changes nothing.
+/// Records a command's result. The first result wins. A late or repeated acknowledgment changes
+/// nothing, but is accepted so that the agent stops retrying.
 pub(super) fn apply(
     proposal: &AcknowledgeCommand,
     state: &mut FleetState,

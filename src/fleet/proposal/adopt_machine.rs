@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, AdoptMachine, RecordPurchase, ScalePool};
 
-use super::{adoption_check, matching, record_purchase, repurchases, scale_pool, shared};
+use super::{adoption_check, matching, record_purchase, relaunches, scale_pool, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, ProviderRef},
@@ -14,8 +14,9 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// Records a machine that already runs. An operator's adoption must fit the pool. A machine that was found by its labels after a
-/// restore joins the pool that it was launched for, whatever that pool's maximum is, or answers its own open launch request.
+/// Records a machine that is already running. An operator's adoption must fit the pool. A machine
+/// found by its labels after a restore joins its original pool regardless of `max_nodes`, or
+/// completes its pending launch request.
 pub(super) fn apply(
     proposal: &AdoptMachine,
     state: &mut FleetState,
@@ -72,15 +73,16 @@ fn insert(
         .change("provider_ref", "", &proposal.provider_ref);
     context.emit(event);
     state.instances.insert(instance.clone());
-    repurchases::count_known(state, instance.pool.as_str());
-    // Its agent may have registered before anybody knew the machine.
+    relaunches::count_known(state, instance.pool.as_str());
+    // The agent may have registered before the machine was adopted.
     if let Some(node_id) = matching::waiting_node(state, &instance) {
         matching::join(state, context, &node_id, &instance);
     }
     Ok(())
 }
 
-/// Sets the pool's target, and starts its scale-down cooldown so that the autoscaler does not undo the adoption at once.
+/// Sets the pool's target, and starts its scale-down cooldown so that the autoscaler does not
+/// immediately undo the adoption.
 fn make_room(
     proposal: &AdoptMachine,
     target: u32,
@@ -128,7 +130,7 @@ fn checked(
     }
     let reason = match proposal.reason.as_str() {
         "" => "adopted: the snapshot did not know it",
-        told => told,
+        given => given,
     };
     let begun = InstanceState::PendingRegistration;
     Ok(Instance {

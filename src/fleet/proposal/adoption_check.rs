@@ -1,8 +1,9 @@
-//! When an operator may adopt a machine. Each refusal prevents a launch or a termination that the adoption would cause.
+//! Preconditions for an operator's adoption of a machine. Each check prevents an unintended launch
+//! or termination.
 
 use navarch_proto::fleet::{AdoptMachine, Rejection};
 
-use super::{given_up_gpus, set_pool_target::check_target, shared};
+use super::{quarantined_gpus, set_pool_target::check_target, shared};
 use crate::{
     model::{Pool, SchedulingState},
     outcome::Refusal,
@@ -10,12 +11,13 @@ use crate::{
 };
 
 impl FleetState {
-    /// Returns the target that the pool has after an operator's adoption. Only the pool, the provider and the provider's id of the
-    /// machine are read from `proposal`.
+    /// Returns the pool's target after an operator's adoption. Only the pool, the provider and the
+    /// provider's machine id are read from `proposal`.
     ///
     /// # Errors
     ///
-    /// What the log would answer: the machine has a record, its node is not fit for work, or the pool has no room.
+    /// Returns the rejection that apply would give: the machine already has a record, its node is
+    /// not fit for work, or the pool has no room.
     pub fn check_adoption(&self, proposal: &AdoptMachine) -> Result<u32, Rejection> {
         target(self, proposal).map_err(|refusal| refusal.rejection)
     }
@@ -34,13 +36,14 @@ pub(super) fn target(state: &FleetState, proposal: &AdoptMachine) -> Result<u32,
         return Err(Refusal::precondition(reason));
     }
     let pool = shared::pool(state, &proposal.pool)?;
-    shared::check_stays(state, &pool)?;
+    shared::check_not_retiring(state, &pool)?;
     check_unrecorded(state, &proposal.provider_ref)?;
     check_node(state, &proposal.provider_ref)?;
     target_with_one_more(state, &pool)
 }
 
-/// Two providers can share a cloud account, so the records of all providers count.
+/// Rejects a machine that any provider already has a record for, because two providers can share a
+/// cloud account.
 fn check_unrecorded(state: &FleetState, machine: &str) -> Result<(), Refusal> {
     let providers = state.spec.as_deref().map_or(&[][..], |spec| &spec.providers);
     let by_ref = providers.iter().filter_map(|spec| state.instances.by_ref(&spec.name, machine));
@@ -54,7 +57,8 @@ fn check_unrecorded(state: &FleetState, machine: &str) -> Result<(), Refusal> {
     }
 }
 
-/// A pool terminates a machine whose agent does not register, and replaces one whose node is lost or unhealthy.
+/// Rejects a machine that the pool would terminate or replace, because its node is unregistered,
+/// lost or unhealthy.
 fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
     let refuse = |reason: String| Err(Refusal::precondition(reason));
     let Some(node) = state.node(id) else {
@@ -80,7 +84,7 @@ fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
     if matches!(node.administrative, SchedulingState::Draining(_)) {
         return refuse(format!("node {id} is draining; run `navarch uncordon {id}` first"));
     }
-    match given_up_gpus::quarantined(state, node, state.log_time()) {
+    match quarantined_gpus::quarantined(state, node, state.log_time()) {
         None => Ok(()),
         Some(uuid) => refuse(format!(
             "GPU {uuid} of node {id} is in quarantine; if it is healthy, run `navarch gpu forgive {uuid}` first"
@@ -88,7 +92,8 @@ fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
     }
 }
 
-/// The machine fills a vacancy if the pool has one. Otherwise the target rises, so that no machine becomes surplus or a spare.
+/// Returns the target after adoption. It rises unless the machine fills a vacancy, so that no
+/// machine becomes surplus or a spare.
 fn target_with_one_more(state: &FleetState, pool: &Pool) -> Result<u32, Refusal> {
     let name = pool.name.as_str();
     let counts = state.pool_counts(name);
@@ -99,8 +104,8 @@ fn target_with_one_more(state: &FleetState, pool: &Pool) -> Result<u32, Refusal>
             counts.occupancy()
         )));
     }
-    // A higher target would cancel the scale-down, and the same target could make it choose the adopted machine. Nothing is scaled
-    // down in adopt mode.
+    // A higher target would cancel the scale-down, and the same target could make it choose the
+    // adopted machine. Nothing is scaled down in adopt mode.
     if counts.size() > state.wanted_size(pool) && state.adoption.is_none() {
         return Err(Refusal::precondition(format!(
             "pool {name} has {} machines, more than its target of {} needs; wait for the scale-down, or raise the target with \

@@ -12,12 +12,13 @@ use crate::{
     state::FleetState,
 };
 
-/// Why something retires.
+/// The event reason for a pool or provider that starts retiring.
 const LEFT_OUT: &str =
     "left out of the configuration while it has machines, which are given back first";
 
-/// Replaces the fleet's configuration, as a whole or not at all. New pools start at their minimum; known
-/// ones keep their target, held to the new limits; what is left out and has machines retires.
+/// Replaces the fleet's configuration atomically. New pools start at their minimum. Existing pools
+/// keep their target, clamped to the new limits. Omitted pools and providers that have instances
+/// start retiring.
 pub(super) fn apply(
     proposal: ApplyFleetSpec,
     state: &mut FleetState,
@@ -41,33 +42,33 @@ pub(super) fn apply(
     let before = state.spec.clone();
     if before.as_deref() != Some(&spec) {
         let before = before.unwrap_or_default();
-        // Another one came between: the comparison holds no more.
+        // The change summary is outdated if another configuration was applied after the comparison.
         let compared = proposal.compared_revision == state.spec_revision;
         let changes = if compared { proposal.changes.as_str() } else { "" };
-        tell(state, context, (&before, &spec), changes);
-        spare_replaced(state, context, &before, &spec);
+        emit_events(state, context, (&before, &spec), changes);
+        cancel_replacements(state, context, &before, &spec);
         if before.policy_yaml != spec.policy_yaml {
             state.policy_revision += 1;
-            // They were on the rules of another policy.
+            // The notices refer to the previous policy's rules.
             state.rule_remarks.clear();
         }
         state.spec_revision += 1;
         state.settings = Arc::new(spec.settings.as_ref().map_or_else(default_settings, effective));
         state.pools = pools.into_iter().map(|pool| (pool.name.clone(), pool)).collect();
-        let told = std::mem::take(&mut state.pool_metrics).into_iter();
-        state.pool_metrics = told.filter(|(name, _)| state.pools.contains_key(name)).collect();
+        let metrics = std::mem::take(&mut state.pool_metrics).into_iter();
+        state.pool_metrics = metrics.filter(|(name, _)| state.pools.contains_key(name)).collect();
         state.spec = Some(Arc::new(spec));
     }
     Ok(Accepted { revision: state.spec_revision, ..Accepted::default() })
 }
 
-/// A pool in a specification that is in order.
+/// Finds a pool in a specification whose pools are sorted by name.
 pub(super) fn find_pool<'a>(spec: &'a FleetSpec, name: &str) -> Option<&'a PoolSpec> {
-    let place = spec.pools.binary_search_by(|pool| pool.name.as_str().cmp(name)).ok()?;
-    spec.pools.get(place)
+    let position = spec.pools.binary_search_by(|pool| pool.name.as_str().cmp(name)).ok()?;
+    spec.pools.get(position)
 }
 
-/// The pools' records under a new specification.
+/// Returns the pool records that result from a new specification.
 fn checked_pools(
     state: &FleetState,
     spec: &FleetSpec,
@@ -124,7 +125,7 @@ fn changed_pool(
     let revision = pool.revision.next();
     if spec.retiring {
         let reason = Arc::from(format!("{} removed it from the configuration", context.actor));
-        // A pause holds up removal only if it comes after it.
+        // Retirement clears an existing pause, so only a later pause delays the removal.
         let (target, paused) = (0, false);
         return Arc::new(Pool {
             target,
@@ -137,7 +138,7 @@ fn changed_pool(
         });
     }
     let taken_back = known.is_some_and(|known| known.retiring);
-    // Its removal has set the target to nothing; what is left of the pool is what is kept.
+    // Retirement set the target to 0, so the restored pool keeps its remaining size.
     let target = if taken_back { size } else { pool.target };
     let target = target.clamp(spec.min_nodes, spec.max_nodes);
     let reason = if taken_back {
@@ -150,8 +151,9 @@ fn changed_pool(
     Arc::new(Pool { target, reason, revision, ..pool.clone() })
 }
 
-/// A pool that begins to retire replaces nothing: the machine and what was ordered in its place both go.
-fn spare_replaced(
+/// Cancels pending replacements in pools that start retiring, so that both instances are
+/// terminated.
+fn cancel_replacements(
     state: &mut FleetState,
     context: &mut Context<'_>,
     before: &FleetSpec,
@@ -170,8 +172,8 @@ fn spare_replaced(
     }
 }
 
-/// What the journal says of the change.
-fn tell(
+/// Emits the events that describe a configuration change.
+fn emit_events(
     state: &FleetState,
     context: &mut Context<'_>,
     (before, after): (&FleetSpec, &FleetSpec),
@@ -191,11 +193,11 @@ fn tell(
         );
         context.emit(event);
     }
-    tell_providers(context, before, after);
-    tell_pools(state, context, before, after);
+    emit_provider_events(context, before, after);
+    emit_pool_events(state, context, before, after);
 }
 
-fn tell_providers(context: &mut Context<'_>, before: &FleetSpec, after: &FleetSpec) {
+fn emit_provider_events(context: &mut Context<'_>, before: &FleetSpec, after: &FleetSpec) {
     for provider in &after.providers {
         let subject = Subject::Provider(&provider.name);
         match before.providers.iter().find(|known| known.name == provider.name) {
@@ -228,7 +230,7 @@ fn tell_providers(context: &mut Context<'_>, before: &FleetSpec, after: &FleetSp
     }
 }
 
-fn tell_pools(
+fn emit_pool_events(
     state: &FleetState,
     context: &mut Context<'_>,
     before: &FleetSpec,

@@ -8,8 +8,8 @@ use crate::{
     state::FleetState,
 };
 
-/// The fleet was restored from a snapshot: it stands still from here on. Its machines keep the label that they
-/// bear, also where the snapshot is of a fleet that was restored before.
+/// Enters adopt mode after a restore from a snapshot. An existing machine label is kept, even from
+/// an earlier restore.
 pub(super) fn apply(
     proposal: BeginAdoption,
     state: &mut FleetState,

@@ -11,7 +11,7 @@ use crate::{
     time::LogTime,
 };
 
-/// The breaker that a proposal names.
+/// Validates a proposal's breaker scope and name, and returns the key.
 pub(super) fn key(scope: i32, name: &str) -> Result<BreakerKey, Refusal> {
     let scope = match fleet::BreakerScope::try_from(scope) {
         Ok(fleet::BreakerScope::Fleet) => BreakerScope::Fleet,
@@ -37,7 +37,7 @@ pub(super) fn key(scope: i32, name: &str) -> Result<BreakerKey, Refusal> {
     Ok(BreakerKey { scope, name: Arc::from(name) })
 }
 
-/// That there is such a group.
+/// Checks that the breaker's pool or zone exists.
 pub(super) fn check_group(state: &FleetState, key: &BreakerKey) -> Result<(), Refusal> {
     if state.has_breaker(key) {
         return Ok(());
@@ -57,7 +57,7 @@ pub(super) fn check_group(state: &FleetState, key: &BreakerKey) -> Result<(), Re
     )))
 }
 
-/// That a breaker has not moved since the leader looked; 0: it had no record.
+/// Checks that the breaker is still at the revision that the proposer read. 0 means no record.
 pub(super) fn check_revision(
     key: &BreakerKey,
     seen: u64,
@@ -72,7 +72,7 @@ pub(super) fn check_revision(
     )))
 }
 
-/// What its events are about.
+/// Returns the event subject for a breaker.
 pub(super) fn subject(key: &BreakerKey) -> Subject<'_> {
     match key.scope {
         BreakerScope::Fleet => Subject::Fleet,
@@ -81,12 +81,12 @@ pub(super) fn subject(key: &BreakerKey) -> Subject<'_> {
     }
 }
 
-/// That no open breaker stops the loss of a node.
+/// Checks that no open breaker blocks declaring the node lost.
 pub(super) fn check_node(state: &FleetState, node: &Node, now: LogTime) -> Result<(), Refusal> {
     refused(state.stopped_by(node, now), "declared lost", now)
 }
 
-/// That no open breaker stops the replacement of a machine.
+/// Checks that no open breaker blocks replacing the instance.
 pub(super) fn check_instance(
     state: &FleetState,
     instance: &Instance,

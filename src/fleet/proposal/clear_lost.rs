@@ -9,7 +9,7 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// A lost node beats again. Only a heartbeat after the one that was known at the loss shows that.
+/// Clears a node's loss. The heartbeat must be newer than the last one recorded with the loss.
 pub(super) fn apply(
     proposal: &ClearLost,
     state: &mut FleetState,
@@ -27,16 +27,21 @@ pub(super) fn apply(
     }
     let at = LogTime::from_ms(proposal.seen_ms).min(context.now);
     let level = state.level();
-    state.nodes.see(node.number, LastSeen { at, utilization: None }, level);
+    state.nodes.record_heartbeat(node.number, LastSeen { at, utilization: None }, level);
     state.nodes.update(node.id.as_str(), |record| record.liveness = Liveness::Beating);
     let event = Event::new(EventKind::NodeFound, Subject::Node(node.id.as_str()))
         .reason("a heartbeat came")
         .change("liveness", "lost", "beating");
     context.emit(shared::with_status_change(event, state, &node));
-    // If a verdict stands for long enough, another one is ordered.
+    // The replacement is canceled. A lasting unhealthy verdict will request a new one.
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
     if let Some(instance) = instance.filter(|one| one.is_being_replaced()).cloned() {
-        keep_instance::call_off(state, context, &instance, "its node is heard from again");
+        keep_instance::cancel_replacement(
+            state,
+            context,
+            &instance,
+            "its node is heard from again",
+        );
     }
     Ok(shared::accepted_node(state, node.id.as_str()))
 }

@@ -7,17 +7,17 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::PoolName,
     limits::{MAX_CLEARED, MAX_REASON_BYTES},
-    model::{AdministrativeStep, Node, SchedulingState, verdict_word},
+    model::{Node, SchedulingState, SchedulingStep, verdict_word},
     outcome::Refusal,
     state::FleetState,
     text::stored,
 };
 
-/// Rules that a refusal names.
-const NAMED: usize = 10;
+/// Maximum rules listed in a rejection message.
+const MAX_LISTED_RULES: usize = 10;
 
-/// Clears together the latched verdicts that one rule or check decided, because the rule was wrong or its cause is
-/// gone. A drain that was begun for the verdict is cancelled with it; what people decided about the nodes stays.
+/// Clears all latched verdicts of one rule or check, for example after a faulty rule. Drains that
+/// those verdicts started are canceled. Operators' cordons and drains remain.
 pub(super) fn apply(
     proposal: &ClearRuleVerdicts,
     state: &mut FleetState,
@@ -30,7 +30,7 @@ pub(super) fn apply(
         return Err(Refusal::invalid("the reason is empty; say why the verdicts are to go"));
     }
     if !proposal.pool.is_empty() && state.nodes.count_in_pool(&proposal.pool) == 0 {
-        // A pool that there is, and that has no nodes, has no verdicts either.
+        // This distinguishes an unknown pool from a configured pool without nodes.
         shared::pool(state, &PoolName::new(&proposal.pool)?.to_string())?;
     }
     let decided = state.standing_verdicts(&proposal.rule, &proposal.pool);
@@ -53,13 +53,12 @@ fn clear(
     let reason = proposal.reason.as_str();
     let health = node.health.cleared_of(&proposal.rule);
     let next = match health.latched {
-        // By another rule it is to go all the same.
+        // Another rule still latches the node, so its drain continues.
         true => node.administrative,
-        // Refused for any drain but one that was begun for the verdict.
-        false => node
-            .administrative
-            .next(AdministrativeStep::CallOffDrain)
-            .unwrap_or(node.administrative),
+        // `CancelDrain` applies only to a drain that the verdict started.
+        false => {
+            node.administrative.next(SchedulingStep::CancelDrain).unwrap_or(node.administrative)
+        }
     };
     state.nodes.update(node.id.as_str(), |record| {
         record.health = health.clone();
@@ -69,10 +68,10 @@ fn clear(
         }
     });
     if !health.latched {
-        shared::call_off_repairs(state, context, node.id.as_str());
+        shared::cancel_repairs(state, context, node.id.as_str());
     }
     let kind = match node.administrative {
-        // One that takes work again is told to the workload system.
+        // This event notifies the workload system that the node accepts work again.
         SchedulingState::Draining(_) if next == SchedulingState::Active => {
             EventKind::NodeUncordoned
         }
@@ -91,16 +90,19 @@ fn clear(
     }
 }
 
-/// What does decide, so that a misspelt rule is found.
+/// Builds a rejection that lists the rules with active verdicts, to help spot a misspelled name.
 fn none_decided(proposal: &ClearRuleVerdicts, state: &FleetState) -> Refusal {
     let mut rules: BTreeMap<&str, usize> = BTreeMap::new();
-    for node in state.nodes.wanting_attention().filter(|node| node.health.latched) {
+    for node in state.nodes.inactive().filter(|node| node.health.latched) {
         for rule in node.health.standing_rules() {
             *rules.entry(rule).or_default() += 1;
         }
     }
-    let known: Vec<String> =
-        rules.iter().take(NAMED).map(|(rule, count)| format!("{rule} ({count} nodes)")).collect();
+    let known: Vec<String> = rules
+        .iter()
+        .take(MAX_LISTED_RULES)
+        .map(|(rule, count)| format!("{rule} ({count} nodes)"))
+        .collect();
     let known = match known.is_empty() {
         true => "no node has an unhealthy verdict".to_owned(),
         false => format!("those that stand are by {}", known.join(", ")),

@@ -6,12 +6,13 @@ use navarch_proto::{
 use super::shared;
 use crate::{
     event::{Context, EventKind},
-    model::{AdministrativeStep, SchedulingState},
+    model::{SchedulingState, SchedulingStep},
     outcome::Refusal,
     state::FleetState,
 };
 
-/// Keeps new work off a node, and ends a drain: what is on the node stays there. Again: only the reason changes.
+/// Cordons a node. This cancels a drain, leaving the remaining work in place. Repeating a cordon
+/// only updates the reason.
 pub(super) fn apply(
     proposal: CordonNode,
     state: &mut FleetState,
@@ -19,9 +20,9 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     let next = match node.administrative {
-        // Level 0 went on with the drain.
+        // At level 0, a cordon does not cancel the drain.
         SchedulingState::Draining(_) if state.level() >= 1 => SchedulingState::Cordoned,
-        _ => shared::next_administrative(&node, AdministrativeStep::Cordon)?,
+        _ => shared::next_administrative(&node, SchedulingStep::Cordon)?,
     };
     let issued = (proposal.command_id.as_str(), NodeCommandType::Cordon, proposal.parameters);
     let command = shared::completed_command(state, context, &node, issued)?;

@@ -14,7 +14,7 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// Declares a silent node lost, unless it was heard from or changed since the leader looked.
+/// Declares a node lost, unless it sent a heartbeat or changed after the leader read it.
 pub(super) fn apply(
     proposal: &DeclareLost,
     state: &mut FleetState,
@@ -42,7 +42,7 @@ pub(super) fn apply(
     if node.is_gone() {
         return Err(Refusal::precondition(format!("node {} is terminated", node.id)));
     }
-    // It may have opened after the leader looked.
+    // A breaker may have opened after the leader made the proposal.
     breaker_changes::check_node(state, &node, context.now)?;
     let reason: Arc<str> = stored(&proposal.reason, MAX_REASON_BYTES);
     let loss = Loss { at: context.now, last_seen, reason: reason.clone() };

@@ -6,14 +6,14 @@ use navarch_proto::{
 use super::shared;
 use crate::{
     event::{Context, EventKind},
-    model::{AdministrativeStep, SchedulingState},
+    model::{SchedulingState, SchedulingStep},
     outcome::Refusal,
     state::FleetState,
     time::LogTime,
 };
 
-/// Has a node give its work away; the notice to the workload system is pending. Again: deadline and reason
-/// change.
+/// Starts draining a node. The workload system is notified later. Repeating a drain updates its
+/// deadline and reason.
 pub(super) fn apply(
     proposal: DrainNode,
     state: &mut FleetState,
@@ -29,11 +29,11 @@ pub(super) fn apply(
         )));
     }
     let mut next =
-        shared::next_administrative(&node, AdministrativeStep::Drain { deadline, for_verdict })?;
+        shared::next_administrative(&node, SchedulingStep::Drain { deadline, for_verdict })?;
     if let SchedulingState::Draining(drain) = &mut next
         && node.spare_since.is_some()
     {
-        // No person cordoned it, so it must not stay cordoned after its repair.
+        // No operator cordoned the spare, so it must not stay cordoned after its repair.
         drain.cordoned_before = false;
     }
     let issued = (proposal.command_id.as_str(), NodeCommandType::Drain, proposal.parameters);

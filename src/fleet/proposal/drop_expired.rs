@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::Accepted;
 
-use super::{forget_node, given_up_gpus, rule_remarks};
+use super::{forget_node, quarantined_gpus, rule_notices};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{CommandId, InstanceId, NodeId, PoolName},
@@ -11,9 +11,9 @@ use crate::{
     state::FleetState,
 };
 
-/// Drops what retention no longer keeps, the oldest first, at most [`MAX_EXPIRED`] records: finished
-/// instances with their nodes, finished commands, outcomes of requests, pauses after capacity failures, breakers that
-/// closed long ago, figures that were told of pools, health events, what happened to GPUs, and remarks on rules.
+/// Drops up to [`MAX_EXPIRED`] expired records, oldest first: finished instances with their nodes,
+/// lost standalone nodes, commands, backoffs, pool metrics, breakers, GPU quarantines and
+/// incidents, health events, rule notices and request outcomes.
 pub(super) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accepted {
     let mut count = drop_instances(state, context, MAX_EXPIRED);
     count += drop_lost_nodes(state, context, MAX_EXPIRED - count);
@@ -21,10 +21,10 @@ pub(super) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
     count += drop_backoffs(state, context, MAX_EXPIRED - count);
     count += drop_pool_metrics(state, context, MAX_EXPIRED - count);
     count += drop_breakers(state, context, MAX_EXPIRED - count);
-    count += given_up_gpus::drop_expired(state, context, MAX_EXPIRED - count);
+    count += quarantined_gpus::drop_expired(state, context, MAX_EXPIRED - count);
     count += state.histories.drop_expired(context.now, MAX_EXPIRED - count);
     count += state.gpu_records.drop_expired(context.now, MAX_EXPIRED - count);
-    count += rule_remarks::drop_expired(state, context, MAX_EXPIRED - count);
+    count += rule_notices::drop_expired(state, context, MAX_EXPIRED - count);
     count += state.requests.drop_expired(context.now, MAX_EXPIRED - count);
     Accepted { count: count as u64, ..Accepted::default() }
 }
@@ -58,8 +58,8 @@ fn drop_instances(state: &mut FleetState, context: &mut Context<'_>, limit: usiz
     due.len()
 }
 
-/// Nodes of machines that somebody else rents, and that have been lost for as long as records of ended machines are kept. One that
-/// comes back registers anew. From level 1 on.
+/// From level 1 on, drops standalone nodes that have been lost for longer than
+/// `retain_terminated_ms`. A node that returns registers as new.
 fn drop_lost_nodes(state: &mut FleetState, context: &mut Context<'_>, limit: usize) -> usize {
     if state.level() == 0 {
         return 0;
@@ -71,13 +71,8 @@ fn drop_lost_nodes(state: &mut FleetState, context: &mut Context<'_>, limit: usi
         }
         Liveness::Beating => false,
     };
-    let due: Vec<NodeId> = state
-        .nodes
-        .wanting_attention()
-        .filter(is_over)
-        .take(limit)
-        .map(|node| node.id.clone())
-        .collect();
+    let due: Vec<NodeId> =
+        state.nodes.inactive().filter(is_over).take(limit).map(|node| node.id.clone()).collect();
     for id in &due {
         forget_node::remove(state, context, id.as_str(), "it has been lost for too long");
     }

@@ -8,8 +8,8 @@ use crate::{
     state::FleetState,
 };
 
-/// An operator has looked: normal work goes on. Machines whose agents have not registered get a whole
-/// registration time-out from here, since none was counted meanwhile.
+/// Ends adopt mode. Unregistered instances get a full registration timeout again, because timeouts
+/// were suspended.
 pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -25,7 +25,8 @@ pub(super) fn apply(
         .in_state(InstanceState::PendingRegistration)
         .map(|instance| instance.id.clone())
         .collect();
-    // These machines were launched before the restore, so they may have work when their agents register.
+    // These machines were launched before the restore, so they may have work when their agents
+    // register.
     let adopted = state.level() >= 2;
     for id in waiting {
         state.instances.update(id.as_str(), |instance| {

@@ -5,7 +5,7 @@ use crate::{
     event::Context, ids::CommandId, limits::MAX_EXPIRED, model::CommandStep, state::FleetState,
 };
 
-/// Ends the commands whose deadline has passed, the oldest first, at most [`MAX_EXPIRED`] of them.
+/// Expires up to [`MAX_EXPIRED`] commands whose deadline has passed, oldest first.
 pub(super) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accepted {
     let due: Vec<CommandId> = state
         .commands

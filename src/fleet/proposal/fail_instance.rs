@@ -3,7 +3,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use navarch_proto::fleet::{Accepted, FailInstance, FailureKind};
 
-use super::{breaker_changes, given_up_gpus, launch_failures, matching, repurchases, shared};
+use super::{breaker_changes, launch_failures, matching, quarantined_gpus, relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
@@ -15,7 +15,8 @@ use crate::{
 
 const HOUR_MS: u64 = 3_600_000;
 
-/// An order or a machine failed. One with a machine goes on to terminating; a fallback is a new order.
+/// Marks an instance as failed. Its machine, if any, is terminated later. A fallback is a separate
+/// launch request.
 pub(super) fn apply(
     proposal: &FailInstance,
     state: &mut FleetState,
@@ -35,7 +36,8 @@ pub(super) fn apply(
     shared::check_revision(&what, proposal.instance_revision, instance.revision)?;
     let wanted = format!("fail ({})", word(kind));
     let after = shared::next_instance_state(&instance, InstanceStep::Fail(kind), &wanted)?;
-    // Whoever is taken for gone by what we hear or see of it may be there all the same.
+    // These failures are inferred and may be wrong during an outage, so an open breaker blocks
+    // them.
     if matches!(kind, FailureKind::NodeLost | FailureKind::NodeUnhealthy | FailureKind::Vanished) {
         breaker_changes::check_instance(state, &instance, context.now)?;
     }
@@ -45,7 +47,7 @@ pub(super) fn apply(
         shared::release_replaced(state, context, &instance, "its replacement failed");
     }
     match kind {
-        // Whatever a provider refuses for good it refuses the next order too, for a while.
+        // After a definite rejection, the provider will probably reject the next launch too.
         FailureKind::Capacity
         | FailureKind::Quota
         | FailureKind::Invalid
@@ -53,7 +55,7 @@ pub(super) fn apply(
             open_backoff(state, context, &instance, kind);
         }
         FailureKind::Vanished | FailureKind::Ended => {
-            state.close_bill(&instance, proposal.ended_ms);
+            state.record_final_cost(&instance, proposal.ended_ms);
             if launch_failures::is_new(state, &instance, context.now) {
                 launch_failures::note(state, context, &instance, &proposal.reason);
             }
@@ -62,12 +64,12 @@ pub(super) fn apply(
         FailureKind::NodeLost => count_replacement(state, context, &instance),
         FailureKind::NodeUnhealthy => {
             count_replacement(state, context, &instance);
-            given_up_gpus::remember(state, context, (&instance, &proposal.reason));
+            quarantined_gpus::remember(state, context, (&instance, &proposal.reason));
         }
         FailureKind::Stale => launch_failures::note(state, context, &instance, &proposal.reason),
         FailureKind::Preflight => {
             launch_failures::note(state, context, &instance, &proposal.reason);
-            given_up_gpus::remember(state, context, (&instance, &proposal.reason));
+            quarantined_gpus::remember(state, context, (&instance, &proposal.reason));
         }
         FailureKind::Unspecified
         | FailureKind::LaunchTimeout
@@ -75,8 +77,8 @@ pub(super) fn apply(
         | FailureKind::BadGpu => {}
     }
     if instance.state == InstanceState::Provisioning {
-        repurchases::refund(state, &instance);
-        // An order that came to nothing has no machine that a node could run on.
+        relaunches::refund(state, &instance);
+        // A failed launch request has no machine, so a node that joined by label is unlinked.
         if let Some(node_id) = &instance.node_id {
             matching::undo_join(state, context, node_id, "the order failed");
         }
@@ -84,16 +86,17 @@ pub(super) fn apply(
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }
 
-/// A node that was found, or cleared, since this was decided keeps its machine: the instance's own revision does not tell.
+/// Rejects the failure if the node has since recovered or been cleared. The instance's revision
+/// does not reflect that.
 fn check_node(state: &FleetState, instance: &Instance, kind: FailureKind) -> Result<(), Refusal> {
     let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
-    let well = match (kind, node) {
+    let recovery = match (kind, node) {
         (FailureKind::NodeLost, Some(node)) if !node.is_lost() => "is heard from again",
         (FailureKind::NodeUnhealthy, Some(node)) if !node.health.latched => "was cleared",
         _ => return Ok(()),
     };
     let node = node.map_or("", |node| node.id.as_str());
-    Err(Refusal::stale(format!("node {node} of instance {} {well}", instance.id)))
+    Err(Refusal::stale(format!("node {node} of instance {} {recovery}", instance.id)))
 }
 
 pub(super) fn fail(
@@ -114,13 +117,13 @@ pub(super) fn fail(
         record.request_body = Bytes::new();
         record.status_message = stored(reason, MAX_REASON_BYTES);
     });
-    // At level 0, only the proposal to fail an instance does this.
+    // At level 0, only `FailInstance` releases the replaced instance.
     if state.level() > 0 {
         shared::release_replaced(state, context, instance, "its replacement failed");
     }
 }
 
-/// What is replaced within an hour is bounded, so it is counted, across leaders.
+/// Records a replacement in the pool's state, so that the hourly limit survives leader changes.
 pub(super) fn count_replacement(
     state: &mut FleetState,
     context: &Context<'_>,
@@ -145,7 +148,8 @@ pub(super) fn open_backoff(
         instance_type: Arc::clone(&instance.instance_type),
     };
     let before = state.backoffs.get(&key).copied();
-    // Nothing is ordered during a pause, so this order is of the burst that began it: one refusal, not many.
+    // No launch starts during a backoff, so this failure is from the burst that began it and must
+    // not count again.
     if before.is_some_and(|backoff| backoff.until > context.now) {
         return;
     }
@@ -164,7 +168,7 @@ pub(super) fn open_backoff(
     state.backoffs.insert(key, after);
 }
 
-/// How events and messages name a failure.
+/// Returns the failure kind's name for events and messages.
 fn word(kind: FailureKind) -> &'static str {
     match kind {
         FailureKind::Unspecified => "",

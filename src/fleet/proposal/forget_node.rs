@@ -27,7 +27,7 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// Removes a node's record and commands, and tells of it.
+/// Removes a node's record, history and commands, and emits an event.
 pub(super) fn remove(state: &mut FleetState, context: &mut Context<'_>, id: &str, reason: &str) {
     let Some(node) = state.nodes.get(id).cloned() else {
         return;

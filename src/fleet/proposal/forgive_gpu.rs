@@ -11,7 +11,7 @@ use crate::{
     state::FleetState,
 };
 
-/// Lets a GPU back that was given up on, because it was mended or never was at fault.
+/// Releases a GPU from quarantine, because it was repaired or was never faulty.
 pub(super) fn apply(
     proposal: &ForgiveGpu,
     state: &mut FleetState,
@@ -27,7 +27,8 @@ pub(super) fn apply(
             "GPU {uuid:?} is not one that was given up on; `navarch gpu list` shows those that were"
         )));
     };
-    // The journal asks once the GPU is no longer there.
+    // The pool is resolved here because the quarantine record is removed before the event is
+    // stored.
     let pool = state.pool_of_gpu(uuid).cloned();
     let event = Event::new(EventKind::GpuForgiven, Subject::Gpu(uuid))
         .of_pool(pool.as_ref())

@@ -1,4 +1,4 @@
-//! What happened to a GPU, whichever machine it was in. From level 1 on.
+//! Records GPU incidents, which follow a GPU across machines. Nothing is recorded at level 0.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::{
     text::stored,
 };
 
-/// Notes what happened to a GPU in a node, with its words.
+/// Records an incident for a GPU, with its node and description.
 pub(super) fn note(
     state: &mut FleetState,
     context: &Context<'_>,
@@ -35,7 +35,7 @@ pub(super) fn note(
     state.gpu_records.add(gpu, incident);
 }
 
-/// Notes the events of a report that were not reported before.
+/// Records a report's new health events as GPU faults.
 pub(super) fn note_faults(
     state: &mut FleetState,
     context: &Context<'_>,
@@ -51,13 +51,13 @@ pub(super) fn note_faults(
         if history.as_ref().is_some_and(|history| history.knows(event.identity)) {
             continue;
         }
-        let gpu = state.gpu_told_by(node, gpu_at(node, &gpus, event.gpu_index));
+        let gpu = state.gpu_record_key(node, gpu_at(node, &gpus, event.gpu_index));
         let fault = fault(event.kind, event.code);
         note(state, context, (&gpu, GpuIncidentKind::Fault), (node.id.as_str(), &fault));
     }
 }
 
-/// `xid 79`, or the kind alone.
+/// Formats a fault as `xid 79`, or as its kind alone if it has no code.
 fn fault(kind: HealthEventType, code: u32) -> String {
     let name = kind.as_str_name();
     let name =
@@ -65,18 +65,19 @@ fn fault(kind: HealthEventType, code: u32) -> String {
     if code == 0 { name } else { format!("{name} {code}") }
 }
 
-/// Notes that a node became unhealthy for its GPU.
+/// Records that a GPU made its node unhealthy.
 pub(super) fn note_verdict(
     state: &mut FleetState,
     context: &Context<'_>,
     node: &Node,
     (event, reason): (Option<&DecidingEvent>, &str),
 ) {
-    let gpu = state.gpu_told_by(node, gpu_of(node, event));
+    let gpu = state.gpu_record_key(node, gpu_of(node, event));
     note(state, context, (&gpu, GpuIncidentKind::Unhealthy), (node.id.as_str(), reason));
 }
 
-/// Notes what came of a command if it is a repair, and answers of which GPU.
+/// Records the result of a repair command, and returns the action and the GPU. Returns `None` for
+/// other commands.
 pub(super) fn note_repair(
     state: &mut FleetState,
     context: &Context<'_>,
@@ -88,12 +89,12 @@ pub(super) fn note_repair(
         CommandState::Succeeded => GpuIncidentKind::Repaired,
         _ => GpuIncidentKind::RepairFailed,
     };
-    let gpu = state.gpu_told_by(&node, repaired_gpu(&node));
+    let gpu = state.gpu_record_key(&node, repaired_gpu(&node));
     note(state, context, (&gpu, kind), (node.id.as_str(), action.name()));
     Some((action, gpu))
 }
 
-/// Notes GPUs that come with another machine than before, of those that something happened to.
+/// Records a move for each GPU whose last incident was on a different node.
 pub(super) fn note_moves(state: &mut FleetState, context: &Context<'_>, id: &NodeId) {
     if state.gpu_records.is_empty() {
         return;

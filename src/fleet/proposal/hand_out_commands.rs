@@ -10,7 +10,8 @@ use crate::{
     state::FleetState,
 };
 
-/// Hands all open commands to an agent of the old kind, which never acknowledges: they count as done.
+/// Delivers all open commands to a legacy agent and marks them succeeded, because such agents never
+/// acknowledge.
 pub(super) fn apply(
     proposal: &HandOutCommands,
     state: &mut FleetState,

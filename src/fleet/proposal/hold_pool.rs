@@ -14,7 +14,7 @@ const HOLD: Hold = Hold {
     released: EventKind::PoolReleased,
 };
 
-/// Notes why nothing is bought for a pool, or that it is bought for again.
+/// Sets or clears the reason that a pool's launches are on hold.
 pub(super) fn apply(
     proposal: &HoldPool,
     state: &mut FleetState,

@@ -14,7 +14,7 @@ const HOLD: Hold = Hold {
     released: EventKind::ReplacementReleased,
 };
 
-/// Notes why machines of a pool that should be replaced are not, or that they are again.
+/// Sets or clears the reason that a pool's replacements are on hold.
 pub(super) fn apply(
     proposal: &HoldReplacement,
     state: &mut FleetState,

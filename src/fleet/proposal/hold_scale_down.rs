@@ -14,7 +14,7 @@ const HOLD: Hold = Hold {
     released: EventKind::ScaleDownReleased,
 };
 
-/// Notes why no machine of a pool is given back, or that they are again. From level 1 on.
+/// Sets or clears the reason that a pool's scale-down is on hold. Requires level 1.
 pub(super) fn apply(
     proposal: &HoldScaleDown,
     state: &mut FleetState,

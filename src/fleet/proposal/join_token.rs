@@ -1,4 +1,4 @@
-//! Machines that join with a token made for that.
+//! Node registration with a join token.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use crate::{
     state::FleetState,
 };
 
-/// That the token with which a machine registers is meant for it. One that joined before speaks with its own secret: the token never
-/// takes a name that is known.
+/// Checks that the join token permits this registration. A join token cannot take over a known node
+/// id, because that node authenticates with its per-node secret.
 pub(super) fn check(
     state: &FleetState,
     context: &Context<'_>,
@@ -29,7 +29,7 @@ pub(super) fn check(
     }
     if let Some(node) = known {
         let is_retry = node.secrets().any(|hash| *hash == *request.secret_hash);
-        // One that joined before and was reset comes back with a new disk.
+        // A node whose secret was reset, for example after a disk replacement, may join again.
         let is_reset = node.secret.is_none() && node.keeps_pool && terms.has(id);
         return if is_retry || is_reset {
             Ok(())
@@ -51,8 +51,8 @@ pub(super) fn check(
             "token {name} is used up; an admin makes another one"
         )));
     }
-    if let Some(rented) = matching::find(state, request, None)
-        && !token.scope.has(rented.pool.as_str())
+    if let Some(instance) = matching::find(state, request, None)
+        && !token.scope.has(instance.pool.as_str())
     {
         return Err(Refusal::precondition(format!(
             "{id} is the machine of an instance that token {name} has nothing to do with"
@@ -70,7 +70,8 @@ pub(super) fn check(
     }
 }
 
-/// Puts a node that names no pool into the one of its token; whether it has to stay there.
+/// Assigns the token's only pool to a node that names none. Returns whether the node is pinned to
+/// its pool.
 pub(super) fn take_pool(
     state: &FleetState,
     context: &Context<'_>,
@@ -84,7 +85,7 @@ pub(super) fn take_pool(
     !token.scope.is_all()
 }
 
-/// One more has joined.
+/// Consumes one use of the join token.
 pub(super) fn use_once(state: &mut FleetState, context: &Context<'_>) {
     let Some((token, JoinTerms { nodes, uses_left: Some(left) })) = joining(state, context) else {
         return;

@@ -3,7 +3,7 @@ use navarch_proto::fleet::{Accepted, KeepInstance};
 use super::{fail_instance, shared};
 use crate::{event::Context, model::Instance, outcome::Refusal, state::FleetState};
 
-/// A machine that was to be replaced is well again. What was bought in its place is surplus from now on.
+/// Keeps an instance that recovered while it was being replaced. Its replacement becomes surplus.
 pub(super) fn apply(
     proposal: &KeepInstance,
     state: &mut FleetState,
@@ -12,13 +12,13 @@ pub(super) fn apply(
     let instance = shared::instance(state, &proposal.instance_id)?;
     let what = format!("instance {}", instance.id);
     shared::check_revision(&what, proposal.instance_revision, instance.revision)?;
-    call_off(state, context, &instance, &proposal.reason);
+    cancel_replacement(state, context, &instance, &proposal.reason);
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }
 
-/// Ends the replacement of a machine that is well again, if one is under way. A machine was bought for it all the same, which
-/// counts: one that comes and goes must not be a purchase each time.
-pub(super) fn call_off(
+/// Cancels a recovered instance's pending replacement, if any. The replacement still counts against
+/// the hourly limit, so that a flapping node cannot cause unlimited launches.
+pub(super) fn cancel_replacement(
     state: &mut FleetState,
     context: &mut Context<'_>,
     instance: &Instance,

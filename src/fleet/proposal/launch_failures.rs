@@ -1,4 +1,4 @@
-//! What a pool remembers of machines that were bought and never served. From level 1 on.
+//! Tracks a pool's instances that never became ready. Does nothing at level 0.
 
 use std::sync::Arc;
 
@@ -15,12 +15,12 @@ use crate::{
     time::LogTime,
 };
 
-/// Whether a machine has not served yet, or not for long.
+/// Returns whether an instance has been ready for less than `min_ready_ms`, or never was.
 pub(super) fn is_new(state: &FleetState, instance: &Instance, now: LogTime) -> bool {
     instance.ready_at.is_none_or(|ready| ready.plus_ms(state.settings.min_ready_ms) > now)
 }
 
-/// Notes that a new machine's node is of no use, if it runs on one.
+/// Records a launch failure for a failed node, if its instance is new.
 pub(super) fn note_node(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -33,14 +33,15 @@ pub(super) fn note_node(
     }
 }
 
-/// Notes that a machine never served, unless others that were ordered with it do: the place is not to blame then.
+/// Records that an instance never became ready, unless another recent launch at the same location
+/// is healthy.
 pub(super) fn note(
     state: &mut FleetState,
     context: &mut Context<'_>,
     instance: &Instance,
     reason: &str,
 ) {
-    // The failure of an adopted machine says nothing about what a launch would bring.
+    // An adopted machine's failure does not predict the outcome of a launch.
     let pool = state.pools.get(instance.pool.as_str()).filter(|_| !instance.adopted);
     let Some(pool) = pool.map(Arc::clone) else { return };
     let place = instance.launch_place();
@@ -49,7 +50,7 @@ pub(super) fn note(
     if state.level() == 0 || before.is_some_and(|before| before.last == instance.id) {
         return;
     }
-    if before.is_none() && serves_beside(state, instance) {
+    if before.is_none() && has_healthy_peer(state, instance) {
         return;
     }
     let reason = stored(reason, MAX_REASON_BYTES);
@@ -73,19 +74,20 @@ pub(super) fn note(
     state.pools.insert(changed.name.clone(), Arc::new(changed));
 }
 
-/// Whether a machine works that the same place sold since that one was ordered.
-fn serves_beside(state: &FleetState, instance: &Instance) -> bool {
+/// Returns whether another healthy instance at the same location became ready after `instance` was
+/// requested.
+fn has_healthy_peer(state: &FleetState, instance: &Instance) -> bool {
     let place = instance.launch_place();
     state.instances.in_pool(instance.pool.as_str()).any(|other| {
         other.ready_at.is_some_and(|ready| ready >= instance.created_at)
             && other.id != instance.id
             && !other.adopted
-            && state.is_well(other)
+            && state.is_healthy(other)
             && other.launch_place() == place
     })
 }
 
-/// That a pool may order in a place. Whoever decides on orders looked a moment ago.
+/// Checks that the launch location is not on hold, because the proposer's view may be outdated.
 pub(super) fn check(
     state: &FleetState,
     pool: &Pool,
@@ -98,7 +100,8 @@ pub(super) fn check(
     }
 }
 
-/// Forgets what a new configuration may have mended: whatever a pool, or a provider, is asked with now differs.
+/// Clears launch failures whose pool launch settings or provider configuration changed, because the
+/// change may fix them.
 pub(super) fn forget_changed(
     pools: &mut [Arc<Pool>],
     before: Option<&FleetSpec>,
@@ -111,11 +114,12 @@ pub(super) fn forget_changed(
     for pool in pools.iter_mut().filter(|pool| !pool.launch_failures.is_empty()) {
         let name = pool.name.as_str();
         let specs = find_pool(before, name).zip(find_pool(after, name));
-        let same_orders = specs.is_some_and(|(before, after)| order_alike(before, after));
+        let same_settings =
+            specs.is_some_and(|(before, after)| same_launch_settings(before, after));
         let mut kept = pool.launch_failures.clone();
         kept.retain(|failures| {
             let name = failures.place.provider.as_str();
-            same_orders && provider(before, name) == provider(after, name)
+            same_settings && provider(before, name) == provider(after, name)
         });
         if kept.len() < pool.launch_failures.len() {
             *pool = Arc::new(Pool { launch_failures: kept, ..(**pool).clone() });
@@ -123,7 +127,7 @@ pub(super) fn forget_changed(
     }
 }
 
-fn order_alike(left: &PoolSpec, right: &PoolSpec) -> bool {
+fn same_launch_settings(left: &PoolSpec, right: &PoolSpec) -> bool {
     fn ordered_with(spec: &PoolSpec) -> impl PartialEq + '_ {
         (
             (&spec.providers, &spec.instance_type, &spec.region, &spec.zones),

@@ -9,8 +9,8 @@ use crate::{
     state::FleetState,
 };
 
-/// Notes that commands were handed to an agent that will acknowledge them. Those that ended meanwhile, or
-/// are not the node's, are passed over.
+/// Marks commands as delivered to an agent that will acknowledge them. Skips finished commands and
+/// those of other nodes.
 pub(super) fn apply(
     proposal: &MarkDelivered,
     state: &mut FleetState,

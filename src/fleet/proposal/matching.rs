@@ -1,11 +1,11 @@
-//! Which node runs on which instance.
+//! Matching of nodes to the instances that they run on.
 
 use std::sync::Arc;
 
 use navarch_proto::api::RegisterNodeRequest;
 
 use super::{
-    given_up_gpus, missing_gpus, record_purchase, register_node::named_instance, shared, spares,
+    missing_gpus, quarantined_gpus, record_purchase, register_node::named_instance, shared, spares,
 };
 use crate::{
     event::{Context, Event, EventKind, Subject},
@@ -16,10 +16,10 @@ use crate::{
     text::stored,
 };
 
-/// The instance that a registering node runs on: the one that its label names, if no other node is joined
-/// to it and its machine is not known to be another; else the one whose machine bears the node's id.
+/// Finds the instance that a registering node runs on. The instance label is used if that instance
+/// has no other node or machine. Otherwise the node id is looked up as a machine id.
 ///
-/// A join holds until a purchase contradicts it: only while the order is open may the agent name another.
+/// An existing join is kept. The agent can name another instance only while the launch is pending.
 pub(super) fn find(
     state: &FleetState,
     request: &RegisterNodeRequest,
@@ -48,8 +48,8 @@ pub(super) fn find(
     }
 }
 
-/// The instance whose machine bears an id: at the provider that the agent names, else the only one anywhere. An agent of the first
-/// Navarch names `gcp` unless it is told otherwise.
+/// Finds the instance with this machine id at the agent's provider, or else the only match at any
+/// provider. The Go implementation's agent reports `gcp` by default.
 fn machine_of<'a>(state: &'a FleetState, provider: &str, id: &str) -> Option<&'a Arc<Instance>> {
     let named = state.instances.by_ref(provider, id);
     if state.level() == 0 || named.is_some_and(|one| one.may_have_machine()) {
@@ -64,12 +64,12 @@ fn machine_of<'a>(state: &'a FleetState, provider: &str, id: &str) -> Option<&'a
     only.or(named)
 }
 
-/// Whether no other node is joined to it.
+/// Returns whether no node other than `node_id` is joined to the instance.
 fn is_free_for(state: &FleetState, instance: &Instance, node_id: &str) -> bool {
     match &instance.node_id {
         None => true,
         Some(joined) if joined.as_str() == node_id => true,
-        // A forgotten node's name stays on the record; it is joined no more.
+        // A forgotten node's id stays on the instance record, but the node is not joined.
         Some(joined) => state
             .nodes
             .get(joined.as_str())
@@ -77,7 +77,7 @@ fn is_free_for(state: &FleetState, instance: &Instance, node_id: &str) -> bool {
     }
 }
 
-/// The node that waits for an instance's machine: it bears the machine's id, and nothing explains it yet.
+/// Returns the standalone node whose id matches the instance's machine id, if any.
 pub(super) fn waiting_node(state: &FleetState, instance: &Instance) -> Option<NodeId> {
     let provider_ref = instance.provider_ref.as_ref()?;
     let node = state.nodes.get(provider_ref.as_str())?;
@@ -87,7 +87,8 @@ pub(super) fn waiting_node(state: &FleetState, instance: &Instance) -> Option<No
     waits.then(|| node.id.clone())
 }
 
-/// Joins a node to an instance that allows it. One that waited for its agent runs from now on.
+/// Joins a node to an instance, if its state allows. An instance that was pending registration
+/// becomes running.
 pub(super) fn join(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -102,14 +103,15 @@ pub(super) fn join(
     };
     link(state, context, &node, instance);
     if after == instance.state {
-        given_up_gpus::refuse(state, context, instance.id.as_str());
+        quarantined_gpus::refuse(state, context, instance.id.as_str());
     } else {
         run(state, context, instance);
     }
 }
 
-/// Joins the standalone node of an orphaned or late machine to the record under which that is terminated. The node then ends with its
-/// machine, and its silence opens no breaker. Does nothing below level 2.
+/// Joins the standalone node of an orphaned or late machine to its terminating instance. The node
+/// is then terminated with the machine, and its missed heartbeats open no breaker. Does nothing
+/// below level 2.
 pub(super) fn join_for_termination(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     let instance = state.instances.get(id).filter(|one| one.node_id.is_none()).cloned();
     let Some(instance) = instance.filter(|_| state.level() >= 2) else { return };
@@ -136,7 +138,7 @@ fn link(state: &mut FleetState, context: &mut Context<'_>, node: &Node, instance
     });
 }
 
-/// An instance's agent has registered, on a machine that is known to be the instance's.
+/// Marks an instance as running after its agent registered on the confirmed machine.
 pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &Instance) {
     let reason = "its node registered";
     let event = Event::new(EventKind::InstanceRunning, Subject::Instance(instance.id.as_str()))
@@ -150,7 +152,7 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
         instance.enter(InstanceState::Running, context.now);
         instance.status_message = stored(reason, MAX_REASON_BYTES);
     });
-    given_up_gpus::refuse(state, context, instance.id.as_str());
+    quarantined_gpus::refuse(state, context, instance.id.as_str());
     if let Some(node_id) =
         state.instances.get(instance.id.as_str()).and_then(|one| one.node_id.clone())
     {
@@ -161,14 +163,15 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
             spares::reserve_if_surplus(state, context, node_id.as_str());
         }
     }
-    // Bought and well: what the provider hands out there is as good as any again.
+    // A healthy running instance clears the bad-GPU backoff for its location.
     let runs = state.instances.get(instance.id.as_str());
     if !is_adopted && runs.is_some_and(|one| one.state == InstanceState::Running) {
         record_purchase::clear_backoff(state, instance, |backoff| backoff.bad_gpu);
     }
 }
 
-/// Keeps a new machine out of work until it has passed the check that its pool names, unless people have decided about it already.
+/// Cordons a new node until it passes its pool's preflight check, unless it is already cordoned or
+/// draining.
 fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &NodeId) {
     let Some(node) = state.nodes.get(node_id.as_str()).cloned() else { return };
     let pool = node.pool.as_ref().and_then(|pool| state.pool_spec(pool.as_str()));
@@ -182,7 +185,7 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
     state.nodes.update(node_id.as_str(), |record| record.awaits_preflight = true);
 }
 
-/// Takes a node off the instance that it is joined to, if it is. It counts towards its label's pool again.
+/// Unlinks a node from its instance, if any. The node returns to the pool in its label.
 pub(super) fn undo_join(
     state: &mut FleetState,
     context: &mut Context<'_>,

@@ -1,4 +1,5 @@
-//! A machine is paid for as its provider describes it: with fewer GPUs it is of no use to the jobs that ask for all. From level 1 on.
+//! Detects machines with fewer GPUs than their provider specifies, which would fail full-node jobs.
+//! Does nothing at level 0.
 
 use navarch_proto::api::{DecidingEvent, HealthStatus};
 
@@ -10,24 +11,25 @@ use crate::{
     state::FleetState,
 };
 
-/// The rule that such a verdict is by.
+/// The rule name recorded in these verdicts.
 const RULE: &str = "gpu-count";
 
-/// Finds a node unhealthy that has fewer GPUs than the machine that was sold. A node that registers without any is judged by its
-/// health reports instead, which show whether its driver has failed or its agent has no means to count GPUs.
+/// Marks a node unhealthy if it has fewer GPUs than its instance specifies. A node that registers
+/// with none is left to its health reports, which distinguish a failed driver from an agent that
+/// cannot count GPUs.
 pub(super) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &NodeId) {
     let Some(node) = state.nodes.get(id.as_str()).cloned() else { return };
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
-    let sold = instance.map_or(0, |instance| instance.gpu_count);
+    let expected = instance.map_or(0, |instance| instance.gpu_count);
     let found = node.gpu_count;
-    if state.level() == 0 || found == 0 || found >= sold || node.health.is_found_by(RULE) {
+    if state.level() == 0 || found == 0 || found >= expected || node.health.is_found_by(RULE) {
         return;
     }
-    let reason = format!("{found} of {sold} expected GPUs found");
+    let reason = format!("{found} of {expected} expected GPUs found");
     latch(state, context, &node, (RULE, &reason, None));
 }
 
-/// Finds a node unhealthy for what its registration shows.
+/// Latches an unhealthy verdict for a problem found at registration.
 pub(super) fn latch(
     state: &mut FleetState,
     context: &mut Context<'_>,

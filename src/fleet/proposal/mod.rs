@@ -1,14 +1,24 @@
-//! One verb a file: `apply` checks the proposal against the state and only then changes it.
+//! One module per kind of proposal. Each `apply` validates the proposal before it changes any
+//! state.
 //!
-//! `matching` joins nodes to instances, `missing_gpus` compares the two, `given_up_gpus` remembers what no machine may have again, `gpu_records` what happened to a GPU, `rule_remarks` says
-//! once an hour what rules would have done or could not, `shared` holds the checks that several verbs make,
-//! `breaker_changes` those about breakers, `retirement` keeps what a file leaves out while it has machines, `launch_failures` and `repurchases` keep pools from buying the same
-//! mistake again and again, `standstill`
-//! says which verbs a restored fleet refuses.
+//! These modules are shared helpers:
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `matching` | joins nodes to instances |
+//! | `missing_gpus` | compares a node's GPU count with its instance's |
+//! | `quarantined_gpus` | GPU quarantine |
+//! | `gpu_records` | GPU incident history |
+//! | `rule_notices` | hourly notices about shadowed and failed health rules |
+//! | `shared`, `breaker_changes` | common checks and state changes |
+//! | `retirement` | keeps removed pools and providers while they have instances |
+//! | `launch_failures`, `relaunches` | launch backoff and the hourly relaunch limit |
+//! | `adopt_mode` | the proposals that adopt mode rejects |
 
 mod accept_drain;
 mod acknowledge_command;
 mod adopt_machine;
+mod adopt_mode;
 mod adoption_check;
 mod apply_fleet_spec;
 mod begin_adoption;
@@ -25,7 +35,6 @@ mod fail_instance;
 mod finish_drain;
 mod forget_node;
 mod forgive_gpu;
-mod given_up_gpus;
 mod gpu_records;
 mod hand_out_commands;
 mod hold_pool;
@@ -41,6 +50,7 @@ mod node_secret;
 mod open_session;
 mod override_breaker;
 mod pause_pool;
+mod quarantined_gpus;
 mod queue_command;
 mod record_administration;
 mod record_alert;
@@ -57,13 +67,13 @@ mod record_termination;
 mod record_verdict;
 mod refuse_drain;
 mod register_node;
+mod relaunches;
 mod remove_pool;
 mod remove_provider;
-mod repurchases;
 mod request_instance;
 mod retirement;
 mod retry_pool;
-mod rule_remarks;
+mod rule_notices;
 mod scale_pool;
 mod set_level;
 mod set_pool_target;
@@ -71,7 +81,6 @@ mod shared;
 mod spares;
 mod spec_check;
 mod stand_down;
-mod standstill;
 mod terminate_instance;
 mod tokens;
 mod uncordon_node;
@@ -87,7 +96,7 @@ pub(crate) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    standstill::check(&kind, state)?;
+    adopt_mode::check(&kind, state)?;
     match kind {
         Kind::OpenSession(proposal) => open_session::apply(proposal, state, context),
         Kind::ApplyFleetSpec(proposal) => apply_fleet_spec::apply(proposal, state, context),

@@ -9,7 +9,7 @@ use crate::{
     state::FleetState,
 };
 
-/// Lets a node's machine register with another secret. From level 1 on.
+/// Clears a node's secret so that its machine can register with a new one. Requires level 1.
 pub(super) fn forget(
     proposal: &ForgetNodeSecret,
     state: &mut FleetState,
@@ -31,8 +31,8 @@ pub(super) fn forget(
     Ok(Accepted::default())
 }
 
-/// Gives a node another secret beside the one that it speaks with. The journal does not tell: every node does it daily. From level 1
-/// on.
+/// Adds a node's next secret alongside its current one. No event is emitted, because every node
+/// renews daily. Requires level 1.
 pub(super) fn renew(
     proposal: &RenewNodeSecret,
     state: &mut FleetState,

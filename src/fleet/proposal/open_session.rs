@@ -7,7 +7,7 @@ use crate::{
     state::{FleetState, Session},
 };
 
-/// Opens a leader's session, which ends the one before. Its id is this entry's log index.
+/// Opens a leader's session and closes the previous one. The session id is this entry's log index.
 pub(super) fn apply(
     proposal: OpenSession,
     state: &mut FleetState,

@@ -13,8 +13,8 @@ use crate::{
     time::LogTime,
 };
 
-/// An operator decides in a breaker's place for a while, or lets it decide again; so does the leader once the time is
-/// over.
+/// Sets or resets an operator's breaker override. The leader also uses this to reset an expired
+/// override.
 pub(super) fn apply(
     proposal: &OverrideBreaker,
     state: &mut FleetState,
@@ -44,7 +44,7 @@ pub(super) fn apply(
     Ok(Accepted { revision, ..Accepted::default() })
 }
 
-/// The override that is asked for; none: an end of the one that there is.
+/// Returns the requested override, or `None` to reset the current one.
 fn forced(
     proposal: &OverrideBreaker,
     key: &BreakerKey,
@@ -82,7 +82,8 @@ fn forced(
     }))
 }
 
-/// Where this lets losses go on, silence counts from now. What was calm before is counted anew.
+/// Returns the breaker with the override applied. The recovery timer restarts, and if the breaker
+/// closes, missed heartbeats count from `now`.
 fn changed(before: &Breaker, forced: Option<BreakerOverride>, now: LogTime) -> Breaker {
     let mut after = Breaker { forced, revision: before.revision.next(), ..before.clone() };
     after.resumed_at = before.resumed(now);

@@ -11,7 +11,7 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// Pauses a pool, or resumes it. What is under way ends; nothing new begins.
+/// Pauses or resumes a pool. Operations in progress finish, but no new ones start.
 pub(super) fn apply(
     proposal: &PausePool,
     state: &mut FleetState,

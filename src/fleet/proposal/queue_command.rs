@@ -15,7 +15,7 @@ use crate::{
     time::LogTime,
 };
 
-/// Queues an order for a node's agent.
+/// Queues a command for a node's agent.
 pub(super) fn apply(
     proposal: QueueCommand,
     state: &mut FleetState,
@@ -57,7 +57,7 @@ pub(super) fn apply(
     Ok(Accepted { command_id, ..Accepted::default() })
 }
 
-/// The types that an agent carries out.
+/// Parses a command type, accepting only the types that agents execute.
 fn agent_type(value: i32) -> Result<NodeCommandType, Refusal> {
     match NodeCommandType::try_from(value) {
         Ok(command_type @ (NodeCommandType::RunDiagnostic | NodeCommandType::Terminate)) => {

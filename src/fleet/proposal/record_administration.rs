@@ -6,7 +6,7 @@ use crate::{
     outcome::Refusal,
 };
 
-/// Tells of what was done to the group itself. From level 1 on.
+/// Emits an event for an administrative action on the replica group. Requires level 1.
 pub(super) fn apply(
     proposal: &RecordAdministration,
     context: &mut Context<'_>,

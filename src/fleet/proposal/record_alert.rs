@@ -12,7 +12,7 @@ use crate::{
     text::stored,
 };
 
-/// Something that wants a person has begun, is over, or was told. From level 1 on.
+/// Records that an alert started firing, resolved, or had its notification sent. Requires level 1.
 pub(super) fn apply(
     proposal: &RecordAlert,
     state: &mut FleetState,
@@ -22,7 +22,7 @@ pub(super) fn apply(
     let known = state.alerts.get(proposal.key.as_str()).cloned();
     match (proposal.step(), known) {
         (Step::Firing, None) => begin(proposal, state, context)?,
-        // It is back before anybody heard that it was over.
+        // The alert fired again before its resolution was notified.
         (Step::Firing, Some(alert)) if alert.over.is_some() => {
             let alert = Alert { over: None, ..(*alert).clone() };
             state.alerts.insert(Arc::clone(&alert.key), Arc::new(alert));
@@ -32,7 +32,8 @@ pub(super) fn apply(
                 Event::new(EventKind::AlertResolved, Subject::Text(&alert.subject))
                     .reason(&alert.text),
             );
-            // Whoever tells takes it off the list: somebody may be hearing of its beginning just now.
+            // The notifier removes the alert later, because its firing notification may still be in
+            // flight.
             let alert = Alert { over: Some(context.now), ..(*alert).clone() };
             state.alerts.insert(Arc::clone(&alert.key), Arc::new(alert));
         }
@@ -40,7 +41,7 @@ pub(super) fn apply(
             state.alerts.remove(&alert.key);
         }
         (Step::Told, Some(alert)) => {
-            // It may have begun again while its end was told.
+            // The alert may have fired again while its resolved notification was being sent.
             let alert = Alert { told: !proposal.of_end, ..(*alert).clone() };
             state.alerts.insert(Arc::clone(&alert.key), Arc::new(alert));
         }
@@ -77,7 +78,7 @@ fn begin(
 }
 
 impl FleetState {
-    /// What wants a person, and what is over but was not told yet.
+    /// Returns the firing alerts, and resolved alerts whose notification is pending.
     pub fn alerts(&self) -> impl Iterator<Item = &Arc<Alert>> {
         self.alerts.values()
     }

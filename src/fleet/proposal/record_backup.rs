@@ -4,7 +4,8 @@ use navarch_proto::fleet::{Accepted, RecordBackup};
 
 use crate::{ids::check_text, limits::MAX_PATH_BYTES, outcome::Refusal, state::FleetState};
 
-/// Takes over the newest good backup. An older one changes nothing; it is no event, for the journal would hold little else.
+/// Records the newest successful backup and ignores older ones. No event is emitted, because
+/// backups would flood the event log.
 pub(super) fn apply(proposal: RecordBackup, state: &mut FleetState) -> Result<Accepted, Refusal> {
     check_text("replica of the backup", &proposal.replica).map_err(Refusal::from)?;
     if proposal.path.is_empty() || proposal.path.len() > MAX_PATH_BYTES {
@@ -20,7 +21,7 @@ pub(super) fn apply(proposal: RecordBackup, state: &mut FleetState) -> Result<Ac
 }
 
 impl FleetState {
-    /// The newest good backup that was saved by schedule; none is known below level 1.
+    /// Returns the newest successful scheduled backup. Always `None` at level 0.
     pub fn last_backup(&self) -> Option<&Arc<RecordBackup>> {
         self.last_backup.as_ref()
     }

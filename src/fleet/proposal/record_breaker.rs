@@ -6,15 +6,15 @@ use super::breaker_changes::{check_revision, key, subject};
 use crate::{
     event::{Context, Event, EventKind},
     limits::{MAX_BREAKERS, MAX_REASON_BYTES},
-    model::{Breaker, BreakerCounts, BreakerKey, Opening},
+    model::{Breaker, BreakerCounts, BreakerKey, BreakerTrip},
     outcome::Refusal,
     state::FleetState,
     text::stored,
     time::LogTime,
 };
 
-/// Opens or closes a breaker by what the leader counted, or notes since when an open one has been calm, which is no
-/// news. An operator's override stays.
+/// Opens or closes a breaker from the leader's counts, or updates an open breaker's recovery time
+/// without an event. Any override is kept.
 pub(super) fn apply(
     proposal: &RecordBreaker,
     state: &mut FleetState,
@@ -26,7 +26,7 @@ pub(super) fn apply(
     let (counts, calm_since) = (counts(proposal), LogTime::optional(proposal.calm_since_ms));
     let mut after = before.clone();
     let reason = stored(&proposal.reason, MAX_REASON_BYTES);
-    let news = match (&mut after.opening, proposal.open) {
+    let transition = match (&mut after.opening, proposal.open) {
         (Some(opening), true) => {
             opening.calm_since = calm_since;
             None
@@ -39,7 +39,7 @@ pub(super) fn apply(
                 )));
             }
             let reason = Arc::clone(&reason);
-            after.opening = Some(Opening { at: context.now, reason, counts, calm_since });
+            after.opening = Some(BreakerTrip { at: context.now, reason, counts, calm_since });
             Some(EventKind::BreakerOpened)
         }
         (Some(_), false) => {
@@ -49,7 +49,7 @@ pub(super) fn apply(
         }
         (None, false) => None,
     };
-    if let Some(kind) = news {
+    if let Some(kind) = transition {
         context.emit(event(kind, &key, (&reason, counts)));
     }
     if after != before {

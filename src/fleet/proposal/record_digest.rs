@@ -5,22 +5,22 @@ use crate::{
     state::FleetState, time::LogTime,
 };
 
-/// What a digest writes for a utilisation that is not known.
+/// The sentinel value for unknown utilization in a digest.
 const UNKNOWN_UTILIZATION: u8 = u8::MAX;
 
-/// Takes over when nodes were last heard from. It clears no loss and raises no revision.
+/// Updates nodes' last heartbeat times. This clears no loss and changes no revision.
 pub(super) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<Accepted, Refusal> {
     check(proposal)?;
     let at = LogTime::from_ms(proposal.at_ms).min(state.log_time);
     let level = state.level();
-    for (place, (number, age_ms)) in proposal.numbers.iter().zip(&proposal.ages_ms).enumerate() {
+    for (position, (number, age_ms)) in proposal.numbers.iter().zip(&proposal.ages_ms).enumerate() {
         let utilization = proposal
             .utilization
-            .get(place)
+            .get(position)
             .filter(|percent| **percent != UNKNOWN_UTILIZATION)
             .map(|percent| (*percent).min(100));
         let seen = LastSeen { at: at.minus_ms(u64::from(*age_ms)), utilization };
-        state.nodes.see(NodeNumber(*number), seen, level);
+        state.nodes.record_heartbeat(NodeNumber(*number), seen, level);
     }
     Ok(Accepted::default())
 }

@@ -2,8 +2,8 @@ use navarch_proto::fleet::{Accepted, RecordObserved};
 
 use crate::{outcome::Refusal, state::FleetState};
 
-/// Takes over up to where observers were told the journal. It never goes back, and it is no event itself:
-/// else it would be told, too.
+/// Advances the index of the last event delivered to observers. It emits no event, because that
+/// event would need delivery too.
 pub(super) fn apply(
     proposal: &RecordObserved,
     state: &mut FleetState,

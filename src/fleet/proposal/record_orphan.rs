@@ -11,8 +11,8 @@ use crate::{
     text::stored,
 };
 
-/// A machine that bears our tag and that no record explains: it gets a record, under which it is given back.
-/// It counts towards its pool's occupancy until it is gone, since it costs as much as any other.
+/// Records a labeled machine that matches no instance, as a terminating instance. It counts toward
+/// its pool's occupancy until it is terminated, because it is still billed.
 pub(super) fn apply(
     proposal: &RecordOrphan,
     state: &mut FleetState,

@@ -4,13 +4,13 @@ use super::shared;
 use crate::{
     event::Context,
     limits::{DEFAULT_METRICS_TTL_MS, LONGEST_METRICS_TTL_MS},
-    model::{PoolMetrics, Told},
+    model::{PoolMetrics, ReportedValue},
     outcome::Refusal,
     state::FleetState,
 };
 
-/// Keeps what is told of a pool until it expires. Not journalled: it may come every few seconds, and the
-/// decisions that it leads to say where their figures came from.
+/// Stores a pool's pushed metrics until they expire. No event is emitted, because reports may
+/// arrive every few seconds and autoscaler decisions record their sources.
 pub(super) fn apply(
     proposal: &RecordPoolMetrics,
     state: &mut FleetState,
@@ -20,8 +20,8 @@ pub(super) fn apply(
     let ttl_ms = check(proposal)?;
     let (at, until) = (context.now, context.now.plus_ms(ttl_ms));
     let before = state.pool_metrics.get(pool.name.as_str()).copied().unwrap_or_default();
-    let count = |value: Option<u32>| value.map(|value| Told { value, at, until });
-    let utilization = proposal.utilization.map(|value| Told { value, at, until });
+    let count = |value: Option<u32>| value.map(|value| ReportedValue { value, at, until });
+    let utilization = proposal.utilization.map(|value| ReportedValue { value, at, until });
     let after = PoolMetrics {
         pending_jobs: count(proposal.pending_jobs).or(before.pending_jobs),
         queue_depth: count(proposal.queue_depth).or(before.queue_depth),
@@ -31,7 +31,7 @@ pub(super) fn apply(
     Ok(Accepted::default())
 }
 
-/// That the figures can be figures; answers how long they hold.
+/// Validates the metrics and returns their time to live in milliseconds.
 fn check(proposal: &RecordPoolMetrics) -> Result<u64, Refusal> {
     let RecordPoolMetrics { pool, pending_jobs, queue_depth, utilization, ttl_ms } = proposal;
     if pending_jobs.is_none() && queue_depth.is_none() && utilization.is_none() {

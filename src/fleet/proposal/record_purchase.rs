@@ -15,8 +15,8 @@ use crate::{
     time::LogTime,
 };
 
-/// The provider sold a machine for an order. Under a failed or terminated record it comes too late, and is
-/// given back.
+/// Records the machine that a provider launched. If the instance has already failed or terminated,
+/// the machine is late and is terminated.
 pub(super) fn apply(
     proposal: &RecordPurchase,
     state: &mut FleetState,
@@ -27,13 +27,13 @@ pub(super) fn apply(
     check_text("region", &proposal.region)?;
     check_text("zone", &proposal.zone)?;
     check_price(proposal.price_per_hour)?;
-    let after = shared::next_instance_state(&instance, InstanceStep::Buy, "be bought")?;
+    let after = shared::next_instance_state(&instance, InstanceStep::Launch, "be bought")?;
     check_machine(state, &instance, &provider_ref)?;
     if after == instance.state {
         return Ok(shared::accepted_instance(state, instance.id.as_str()));
     }
     clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
-    buy(state, context, &instance, (proposal, provider_ref, after));
+    record_launch(state, context, &instance, (proposal, provider_ref, after));
     if after == InstanceState::PendingRegistration {
         settle_join(state, context, instance.id.as_str());
     } else {
@@ -51,7 +51,7 @@ pub(super) fn check_price(price_per_hour: f64) -> Result<(), Refusal> {
     )))
 }
 
-/// One order is one machine, and one machine is of one order.
+/// Checks that instances and machines map one to one.
 fn check_machine(
     state: &FleetState,
     instance: &Instance,
@@ -75,7 +75,7 @@ fn check_machine(
     Ok(())
 }
 
-/// What was sold out is on sale again, if that is what the pause was for.
+/// Removes the backoff for the instance's location and type, if it matches the predicate.
 pub(super) fn clear_backoff(
     state: &mut FleetState,
     instance: &Instance,
@@ -91,13 +91,13 @@ pub(super) fn clear_backoff(
     }
 }
 
-fn buy(
+fn record_launch(
     state: &mut FleetState,
     context: &mut Context<'_>,
     instance: &Instance,
-    sale: (&RecordPurchase, ProviderRef, InstanceState),
+    launch: (&RecordPurchase, ProviderRef, InstanceState),
 ) {
-    let (proposal, provider_ref, after) = sale;
+    let (proposal, provider_ref, after) = launch;
     let (kind, reason) = if after == InstanceState::Terminating {
         (EventKind::InstanceTerminating, "its machine turned up late")
     } else {
@@ -111,7 +111,8 @@ fn buy(
     context.emit(event);
     let region = state.texts.share(&proposal.region);
     let zone = state.texts.share(&proposal.zone);
-    let chosen = |told: &Arc<str>, asked: &Arc<str>| !told.is_empty() && told != asked;
+    let chosen =
+        |actual: &Arc<str>, requested: &Arc<str>| !actual.is_empty() && actual != requested;
     let elsewhere = chosen(&region, &instance.region) || chosen(&zone, &instance.zone);
     let ordered = (state.level() > 0 && elsewhere).then(|| {
         let (region, zone) = (Arc::clone(&instance.region), Arc::clone(&instance.zone));
@@ -119,7 +120,7 @@ fn buy(
     });
     let has_bills = state.level() > 0;
     let was_gone = instance.provider_ref.is_some() && !instance.may_have_machine();
-    let on_the_books = was_gone.then_some(instance.state_since);
+    let billed_until = was_gone.then_some(instance.state_since);
     state.instances.update(instance.id.as_str(), |record| {
         record.provider_ref = Some(provider_ref);
         if record.ordered.is_none() {
@@ -132,21 +133,22 @@ fn buy(
             record.zone = zone;
         }
         record.price_per_hour = proposal.price_per_hour;
-        // What it cost until it was taken for gone is on the books.
+        // The cost up to the presumed termination is already recorded, so billing resumes from
+        // there.
         let rented_at = LogTime::optional(proposal.created_ms).map(|at| at.min(context.now));
         if has_bills {
-            record.rented_at = rented_at.max(on_the_books);
+            record.rented_at = rented_at.max(billed_until);
         }
         record.gpu_count = proposal.gpu_count;
-        // The order is answered: it is never asked again.
+        // The launch request is never sent again, so its body can be freed.
         record.request_body = Bytes::new();
         record.enter(after, context.now);
         record.status_message = stored(reason, MAX_REASON_BYTES);
     });
 }
 
-/// The agent may have been faster than the purchase's result: a node that joined by its label runs on the
-/// machine only if it bears its id, and a node that bears it may be waiting.
+/// Reconciles a node that registered before the launch response. A join by label is kept only if
+/// the node id matches the machine id. Otherwise a standalone node with that id is joined.
 fn settle_join(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     let Some(instance) = state.instances.get(id).cloned() else {
         return;

@@ -9,7 +9,7 @@ use crate::{
     state::FleetState,
 };
 
-/// What schedulers say of nodes. A node that is gone meanwhile is passed over. From level 1 on.
+/// Records node statuses reported by schedulers, skipping unknown nodes. Requires level 1.
 pub(super) fn apply(
     proposal: &RecordSchedulerNodes,
     state: &mut FleetState,
@@ -17,15 +17,17 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     for record in &proposal.nodes {
         let Some(node) = state.nodes.get(&record.node_id).cloned() else { continue };
-        let word = SchedulerStatus::of_record(record);
-        if node.scheduler == word {
+        let status = SchedulerStatus::of_record(record);
+        if node.scheduler == status {
             continue;
         }
-        let others = |word: &Option<Arc<SchedulerStatus>>| {
-            word.as_ref().map_or_else(Arc::default, |word| Arc::clone(&word.cordoned_by_others))
+        let others = |status: &Option<Arc<SchedulerStatus>>| {
+            status
+                .as_ref()
+                .map_or_else(Arc::default, |status| Arc::clone(&status.cordoned_by_others))
         };
-        let (before, after) = (others(&node.scheduler), others(&word));
-        state.nodes.update(node.id.as_str(), |node| node.scheduler = word);
+        let (before, after) = (others(&node.scheduler), others(&status));
+        state.nodes.update(node.id.as_str(), |node| node.scheduler = status);
         if before != after {
             let kind = match after.is_empty() {
                 true => EventKind::NodeUncordonedInScheduler,

@@ -10,7 +10,7 @@ use crate::{
     text::stored,
 };
 
-/// The provider confirms that a machine is gone, and its node with it.
+/// Records the provider's confirmation that a machine is terminated, and terminates its node.
 pub(super) fn apply(
     proposal: &RecordTermination,
     state: &mut FleetState,
@@ -26,14 +26,14 @@ pub(super) fn apply(
                 .reason(reason)
                 .change("state", instance.state, after);
         context.emit(event);
-        state.close_bill(&instance, proposal.ended_ms);
+        state.record_final_cost(&instance, proposal.ended_ms);
         state.instances.update(instance.id.as_str(), |record| {
             record.enter(after, context.now);
             record.status_message = stored(reason, MAX_REASON_BYTES);
         });
         shared::terminate_node(state, context, &instance, &instance.status_message);
         if state.level() > 0 {
-            // Its place can be had again: nobody else may have it where a reservation is paid for.
+            // The termination frees capacity, which in a reservation no other customer can take.
             record_purchase::clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
         }
     }

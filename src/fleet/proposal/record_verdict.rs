@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Accepted, RecordVerdict, ReportedEvent},
 };
 
-use super::{gpu_records, launch_failures, rule_remarks, shared};
+use super::{gpu_records, launch_failures, rule_notices, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REPORTED_EVENTS,
@@ -15,10 +15,11 @@ use crate::{
     time::LogTime,
 };
 
-/// Records what a health report was judged to mean, and its events in the node's history. A verdict by another policy
-/// than the present one, on another incarnation of the node, or by rules that saw another history, is stale. A retry of
-/// a report that changed the health changes nothing, for as long as retries are remembered. One that changed nothing is judged
-/// again as it comes: the next report corrects what it says.
+/// Records a health report's verdict, and adds its events to the node's history.
+///
+/// The verdict is stale if the policy revision, node incarnation or history revision has changed. A
+/// retry of a report that changed the health is ignored while its request id is retained. Other
+/// retries are applied again, and the next report corrects them.
 pub(super) fn apply(
     proposal: &RecordVerdict,
     state: &mut FleetState,
@@ -39,7 +40,7 @@ pub(super) fn apply(
         also: &proposal.also_found,
     };
     let reported = reported(&proposal.reported_events, context.now)?;
-    rule_remarks::check(&proposal.remarks)?;
+    rule_notices::check(&proposal.remarks)?;
     check_fresh(proposal, state, &node)?;
     if !reported.is_empty() {
         gpu_records::note_faults(state, context, &node, &reported);
@@ -65,7 +66,7 @@ pub(super) fn apply(
         let uuid = report.event.map_or("", |event| &event.gpu_uuid);
         let is_named = latched.is_some() && state.level() > 0;
         let event = if is_named { event.change("gpu", "", uuid) } else { event };
-        // One more report of the same is no news.
+        // A repeat of the same verdict emits no event.
         if event.has_changes() {
             context.emit(event.change("rule", rule.0, rule.1));
         }
@@ -75,24 +76,24 @@ pub(super) fn apply(
             launch_failures::note_node(state, context, &node, &reason);
         }
     }
-    rule_remarks::make(state, context, &node, &proposal.remarks);
+    rule_notices::make(state, context, &node, &proposal.remarks);
     Ok(shared::accepted_node(state, node.id.as_str()))
 }
 
-/// Whether the health was changed by a report of that request.
+/// Returns whether a report with this request id already changed the node's health.
 fn has_counted(node: &Node, request_id: &str, now: LogTime) -> bool {
     !request_id.is_empty()
         && (*node.last_report_id == *request_id || node.earlier_reports.has(request_id, now))
 }
 
-/// Of what was found now, beside what a verdict stood by before, or else of what it stands by.
+/// Returns the reason of a newly added finding, or else the verdict's reason.
 fn reason_of_change<'a>(before: &Health, after: &'a Health) -> &'a Arc<str> {
     let found = before.latched && after.also.len() > before.also.len();
-    let beside = after.also.last().filter(|_| found);
-    beside.map_or(&after.reason, |finding| &finding.reason)
+    let added = after.also.last().filter(|_| found);
+    added.map_or(&after.reason, |finding| &finding.reason)
 }
 
-/// That the judge saw what there is.
+/// Checks that the verdict used the current policy, node incarnation and history.
 fn check_fresh(proposal: &RecordVerdict, state: &FleetState, node: &Node) -> Result<(), Refusal> {
     if proposal.policy_revision != state.policy_revision {
         return Err(Refusal::stale(format!(
@@ -122,7 +123,7 @@ fn verdict(value: i32) -> Result<HealthStatus, Refusal> {
         .map_err(|_| Refusal::invalid(format!("{value} is no health status; give one of 0 to 3")))
 }
 
-/// The events as the history keeps them, at the entry's time whatever the agent's clock says.
+/// Converts reported events for the history, using the log time instead of the agent's clock.
 fn reported(events: &[ReportedEvent], now: LogTime) -> Result<Vec<RememberedEvent>, Refusal> {
     if events.len() > MAX_REPORTED_EVENTS {
         return Err(Refusal::invalid(format!(

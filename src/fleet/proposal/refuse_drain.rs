@@ -3,12 +3,13 @@ use navarch_proto::fleet::{Accepted, RefuseDrain};
 use super::{shared, spares};
 use crate::{
     event::{Context, EventKind},
-    model::AdministrativeStep,
+    model::SchedulingStep,
     outcome::Refusal,
     state::FleetState,
 };
 
-/// The workload system refuses a drain: the node returns to what it was, unless somebody moved it since.
+/// Records that the workload system refused a drain. The node returns to its previous state, unless
+/// it has changed since.
 pub(super) fn apply(
     proposal: &RefuseDrain,
     state: &mut FleetState,
@@ -16,7 +17,7 @@ pub(super) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
-    let next = shared::next_administrative(&node, AdministrativeStep::RefuseDrain)?;
+    let next = shared::next_administrative(&node, SchedulingStep::RefuseDrain)?;
     let reason = proposal.reason.as_str();
     shared::set_administrative(state, context, &node, (next, reason), EventKind::NodeDrainRefused);
     if node.is_idle_as_spare() {

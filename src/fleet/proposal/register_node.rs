@@ -11,15 +11,15 @@ use crate::{
     ids::{NodeId, NodeNumber, PoolName, Revision, check_text},
     limits::{MAX_GPUS, MAX_ID_BYTES, MAX_LABEL_BYTES, MAX_LABELS},
     model::{
-        EarlierRequests, Health, INSTANCE_LABEL, Instance, Liveness, Node, POOL_LABEL,
+        Health, INSTANCE_LABEL, Instance, Liveness, Node, POOL_LABEL, RecentRequestIds,
         SchedulingState, inventory,
     },
     outcome::Refusal,
     state::FleetState,
 };
 
-/// Creates or refreshes a node's record. It keeps all three facts; a retry under the same request id
-/// changes nothing, for as long as retries are remembered.
+/// Creates or updates a node's record, keeping its scheduling state, health and liveness. A retry
+/// with the same request id changes nothing while the id is retained.
 pub(super) fn apply(
     proposal: RegisterNode,
     state: &mut FleetState,
@@ -72,15 +72,15 @@ pub(super) fn apply(
     }
 }
 
-/// A node whose machine is gone begins a new life if a machine of that id was bought since: clouds and racks hand ids out again. Its
-/// journal stays; what was known of the health of the other machine does not. From level 1 on.
+/// Resets a terminated node if a new machine with its id was launched, because providers reuse ids.
+/// Its events remain, but its health is cleared. Does nothing at level 0.
 fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -> Arc<Node> {
     if state.level() == 0 || !node.is_gone() {
         return node;
     }
-    let bought = matching::find(state, request, None)
+    let launched = matching::find(state, request, None)
         .is_some_and(|one| one.next(crate::model::InstanceStep::Join).is_ok());
-    if !bought {
+    if !launched {
         return node;
     }
     Arc::new(Node {
@@ -100,30 +100,30 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
 
 /// A registration that passed its checks.
 struct Registration {
-    /// What is left of the call: all but the inventory.
+    /// The request, without its inventory.
     request: RegisterNodeRequest,
-    /// Packed.
+    /// The packed inventory.
     inventory: Vec<u8>,
     gpu_count: u32,
     request_id: String,
-    /// Its agent has no secret any more.
+    /// Whether to clear the node's secrets, because its agent has none.
     drops_secret: bool,
-    /// It joins with a token of some pools.
+    /// Whether the node joins with a pool-scoped token.
     keeps_pool: bool,
     /// The pool that the agent names.
     pool: Option<PoolName>,
-    /// The instance that it runs on.
+    /// The instance that the node runs on.
     instance: Option<Arc<Instance>>,
 }
 
-/// GPUs and metadata, packed.
+/// Removes the GPUs and metadata from the request and packs them.
 fn take_inventory(request: &mut RegisterNodeRequest) -> Vec<u8> {
     let gpus = std::mem::take(&mut request.gpus);
     let metadata = request.metadata.take();
     inventory::pack(NodeInventory { gpus, metadata, common: None })
 }
 
-/// A label's value, if it has one.
+/// Returns a label's value, unless it is missing or empty.
 fn label<'a>(request: &'a RegisterNodeRequest, key: &str) -> Option<&'a str> {
     let value = request.metadata.as_ref()?.labels.get(key)?;
     (!value.is_empty()).then_some(value)
@@ -194,13 +194,13 @@ fn refresh(
     }
 }
 
-/// The first letters of the hash tell one secret from another.
+/// Returns a short prefix of the secret's hash, so that events can distinguish secrets.
 fn secret_word(node: &Node) -> String {
     let start = node.secret.as_deref().map(|hash| format!("{:02x}{:02x}", hash[0], hash[1]));
     start.unwrap_or_default()
 }
 
-/// A node that nobody has said anything of.
+/// Returns a node record with default values.
 fn blank(id: NodeId, number: NodeNumber) -> Node {
     Node {
         id,
@@ -219,9 +219,9 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         revision: Revision(1),
         registered_at: crate::time::LogTime::default(),
         last_request_id: Arc::default(),
-        earlier_requests: EarlierRequests::default(),
+        earlier_requests: RecentRequestIds::default(),
         last_report_id: Arc::default(),
-        earlier_reports: EarlierRequests::default(),
+        earlier_reports: RecentRequestIds::default(),
         secret: None,
         next_secret: None,
         administrative: SchedulingState::Active,
@@ -235,7 +235,7 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
     }
 }
 
-/// Takes over what the agent says; the three facts stay.
+/// Copies the registration into the node, keeping its scheduling state, health and liveness.
 fn fill(
     node: &mut Node,
     registration: &Registration,
@@ -269,7 +269,7 @@ fn fill(
     node.last_request_id = Arc::from(registration.request_id.as_str());
 }
 
-/// A node whose machine is being given back, or is no more, must not come back to life.
+/// Rejects the registration of a node whose machine is terminating, terminated or failed.
 fn check_instance(
     id: &NodeId,
     instance: Option<&Instance>,
@@ -357,7 +357,7 @@ fn check_metadata(metadata: &NodeMetadata) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The instance that the agent says it runs on.
+/// Returns the instance id from the node's instance label.
 pub(super) fn named_instance(request: &RegisterNodeRequest) -> Option<&str> {
     label(request, INSTANCE_LABEL)
 }

@@ -10,7 +10,7 @@ use crate::{
     state::FleetState,
 };
 
-/// Ends a retirement: the pool has no machine left.
+/// Removes a retiring pool that has no machines left.
 pub(super) fn apply(
     proposal: &RemovePool,
     state: &mut FleetState,

@@ -9,7 +9,7 @@ use crate::{
     state::FleetState,
 };
 
-/// Ends a provider's retirement: none of its machines is left to be given back.
+/// Removes a retiring provider that has no machines left.
 pub(super) fn apply(
     proposal: &RemoveProvider,
     state: &mut FleetState,

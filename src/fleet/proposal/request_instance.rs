@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, RequestInstance};
 
-use super::{breaker_changes, launch_failures, repurchases, shared};
+use super::{breaker_changes, launch_failures, relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderName, check_text},
@@ -13,8 +13,8 @@ use crate::{
     text::stored,
 };
 
-/// Decides on an order, before the provider hears of it. From here on it keeps its slot until the provider
-/// has answered for good.
+/// Records a launch request before it is sent. The instance occupies a slot in its pool until the
+/// provider gives a final response.
 pub(super) fn apply(
     proposal: RequestInstance,
     state: &mut FleetState,
@@ -27,8 +27,8 @@ pub(super) fn apply(
         )));
     }
     let pool = shared::pool(state, &proposal.pool)?;
-    shared::check_stays(state, &pool)?;
-    check_order(state, &proposal)?;
+    shared::check_not_retiring(state, &pool)?;
+    check_request(state, &proposal)?;
     let provider = provider(state, &proposal, context)?;
     let replaces = replaced(state, &proposal, &pool.name)?;
     if let Some(replaced) = replaces.as_ref().and_then(|id| state.instances.get(id.as_str())) {
@@ -49,7 +49,7 @@ pub(super) fn apply(
     launch_failures::check(state, &pool, &order, context.now)?;
     let counted = match replaces {
         Some(_) => Pool { choices: pool.choices.saturating_add(1), ..(*pool).clone() },
-        None => repurchases::with_order(state, &pool, context.now)?,
+        None => relaunches::with_launch(state, &pool, context.now)?,
     };
     if let Some(replaced) = &replaces {
         mark_replaced(state, replaced, &id);
@@ -73,7 +73,7 @@ pub(super) fn apply(
     Ok(shared::accepted_instance(state, id.as_str()))
 }
 
-fn check_order(state: &FleetState, proposal: &RequestInstance) -> Result<(), Refusal> {
+fn check_request(state: &FleetState, proposal: &RequestInstance) -> Result<(), Refusal> {
     check_text("region", &proposal.region)?;
     check_text("zone", &proposal.zone)?;
     check_text("instance type", &proposal.instance_type)?;
@@ -84,7 +84,8 @@ fn check_order(state: &FleetState, proposal: &RequestInstance) -> Result<(), Ref
         )));
     }
     shared::check_provider(state, &proposal.provider)?;
-    // Nobody drains what a pool that stays has there, so the provider would be removed for ever.
+    // Machines of a pool that stays are never drained, so a launch here would block the provider's
+    // removal forever.
     match state.provider_spec(&proposal.provider) {
         Some(provider) if provider.retiring => Err(Refusal::precondition(format!(
             "provider {} is being removed; apply a file that has it to buy there",
@@ -94,7 +95,7 @@ fn check_order(state: &FleetState, proposal: &RequestInstance) -> Result<(), Ref
     }
 }
 
-/// The provider, unless it said a moment ago that it has nothing of the kind.
+/// Returns the provider's name, unless the region and instance type are in backoff.
 fn provider(
     state: &mut FleetState,
     proposal: &RequestInstance,
@@ -136,7 +137,7 @@ fn replaced(
             replaced.id
         )));
     }
-    // The pool counts it no longer and makes up for it: this order would be one too many.
+    // The pool already launches to fill this instance's vacancy, so a replacement would be surplus.
     if replaced.state != InstanceState::Running {
         return Err(Refusal::stale(format!(
             "instance {} is {}; only a machine that runs is replaced",
@@ -146,12 +147,13 @@ fn replaced(
     Ok(Some(replaced.id.clone()))
 }
 
-/// A machine and its replacement count one from now on.
+/// Links an instance to its replacement, so that the pair counts as one.
 fn mark_replaced(state: &mut FleetState, replaced: &InstanceId, by: &InstanceId) {
     state.instances.update(replaced.as_str(), |record| record.replaced_by = Some(by.clone()));
 }
 
-/// Whoever decides on orders looked a moment ago: what a pool lacked then it may have by now.
+/// Checks that the pool is still below its desired size, because the proposer's view may be
+/// outdated.
 fn check_wanted(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
     let size = state.instances.counts(pool.name.as_str()).size();
     if size < state.wanted_size(pool) {
@@ -163,7 +165,7 @@ fn check_wanted(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
     )))
 }
 
-/// No purchase takes the occupancy above the maximum.
+/// Checks that one more launch keeps the pool's occupancy within `max_nodes`.
 fn check_room(state: &FleetState, pool: &PoolName) -> Result<(), Refusal> {
     let limit = state.pool_spec(pool.as_str()).map_or(0, |spec| spec.max_nodes);
     let occupancy = state.instances.counts(pool.as_str()).occupancy();

@@ -1,4 +1,5 @@
-//! What a file leaves out while it has machines stays in the configuration, marked, until they are gone.
+//! Pools and providers that a new configuration omits stay in it, marked as retiring, until their
+//! machines are terminated.
 
 use std::sync::Arc;
 
@@ -7,8 +8,8 @@ use navarch_proto::fleet::{FleetSpec, PoolSpec, ProviderSpec};
 use super::apply_fleet_spec::find_pool;
 use crate::{model::Instance, outcome::Refusal, state::FleetState, time::LogTime};
 
-/// The configuration that follows from a file's: that, and what it leaves out and cannot go yet. Without `force` only
-/// what retires already may be left out while it has machines, which would be left to nobody.
+/// Adds the omitted pools and providers that still have machines to `spec`, marked as retiring.
+/// Starting a retirement requires `force`.
 pub(super) fn with_retiring(
     state: &FleetState,
     mut spec: FleetSpec,
@@ -28,7 +29,7 @@ pub(super) fn with_retiring(
         match spec.providers.iter().find(|kept| kept.name == provider.name) {
             None => {
                 let stays = retiring_provider(state, &spec, provider, force)?;
-                let used = || sold_lately(state, &provider.name, now);
+                let used = || has_recent_machine(state, &provider.name, now);
                 let late = || ProviderSpec { retiring: true, ..provider.clone() };
                 providers.extend(stays.or_else(|| used().then(late)));
             }
@@ -43,7 +44,8 @@ pub(super) fn with_retiring(
     Ok(spec)
 }
 
-/// A pool as it stays; none: it has no machines and goes at once.
+/// Returns an omitted pool marked as retiring, or `None` if it has no machines and can be removed
+/// immediately.
 fn retiring_pool(
     state: &FleetState,
     pool: &PoolSpec,
@@ -64,7 +66,8 @@ fn retiring_pool(
     Ok(Some(PoolSpec { retiring: true, min_nodes: 0, ..pool.clone() }))
 }
 
-/// A provider as it stays, since nobody else can give its machines back; none: it has no machines and goes at once.
+/// Returns an omitted provider marked as retiring so that it can terminate its machines, or `None`
+/// if it has none.
 fn retiring_provider(
     state: &FleetState,
     spec: &FleetSpec,
@@ -83,7 +86,7 @@ fn retiring_provider(
             provider.name
         )));
     }
-    // Only the machines of pools that go are drained.
+    // Only retiring pools are drained, so machines in other pools would never be terminated.
     if !provider.retiring
         && let Some((pool, used)) = staying_user(state, spec, &provider.name)
     {
@@ -96,9 +99,9 @@ fn retiring_provider(
     Ok(Some(ProviderSpec { retiring: true, ..provider.clone() }))
 }
 
-/// Whether a machine of a provider ended so lately that the provider may show it again, to be given back. The same time as the
-/// leader's, from which on a machine counts as one that nobody knows. From level 1 on.
-fn sold_lately(state: &FleetState, provider: &str, now: LogTime) -> bool {
+/// Returns whether a provider's machine changed state so recently that it may reappear in a listing
+/// and need termination. The window matches the leader's orphan detection. Always false at level 0.
+fn has_recent_machine(state: &FleetState, provider: &str, now: LogTime) -> bool {
     let settings = &state.settings;
     let sweeps_ms = settings.orphan_sweep_interval_ms.saturating_mul(2);
     let grace_ms = settings.orphan_min_age_ms.saturating_add(sweeps_ms);
@@ -110,17 +113,18 @@ fn sold_lately(state: &FleetState, provider: &str, now: LogTime) -> bool {
     state.level() > 0 && state.instances.iter().any(is_late)
 }
 
-/// Whoever is asked elsewhere for a machine says that there is none, and nobody asks for it where it is any more.
+/// Rejects a change of type, URL or project while the provider has machines, because they would
+/// become untracked.
 fn check_same_cloud(
     state: &FleetState,
     before: &ProviderSpec,
     after: &ProviderSpec,
 ) -> Result<(), Refusal> {
-    let place = |spec: &ProviderSpec| {
+    let endpoint = |spec: &ProviderSpec| {
         format!("type {} {} {}", spec.r#type, spec.url, spec.project).trim_end().to_owned()
     };
     let machines = state.instances.occupying(&before.name);
-    if machines == 0 || place(before) == place(after) {
+    if machines == 0 || endpoint(before) == endpoint(after) {
         return Ok(());
     }
     Err(Refusal::precondition(format!(
@@ -128,12 +132,12 @@ fn check_same_cloud(
          give them back, or find what was ordered: give the other cloud a name of its own, or, if it is the \
          same one under another address, apply with --force",
         before.name,
-        place(before),
-        place(after)
+        endpoint(before),
+        endpoint(after)
     )))
 }
 
-/// A pool of the file that has machines of a provider in use, and how many.
+/// Returns a pool in `spec` that has live instances on the provider, with their count.
 fn staying_user<'a>(
     state: &FleetState,
     spec: &'a FleetSpec,

@@ -10,8 +10,8 @@ use crate::{
     state::FleetState,
 };
 
-/// Lets a pool order at once again: in the place of a machine that serves, or, for an operator, wherever it was refused or its
-/// machines never served, with a new budget.
+/// Clears launch failures. With an instance id, only that instance's location is cleared. Without
+/// one (an operator's retry), all failures, provider backoffs and the relaunch count are cleared.
 pub(super) fn apply(
     proposal: &RetryPool,
     state: &mut FleetState,
@@ -28,7 +28,7 @@ pub(super) fn apply(
     let mut refusals = Vec::new();
     if served.is_none() {
         after.repurchased_at.clear();
-        refusals = refusals_of(state, &proposal.pool);
+        refusals = backoffs_of(state, &proposal.pool);
     }
     if after != *pool || !refusals.is_empty() {
         let event = Event::new(EventKind::PoolRetried, Subject::Pool(pool.name.as_str()))
@@ -45,11 +45,11 @@ pub(super) fn apply(
     Ok(shared::accepted_pool(state, pool.name.as_str()))
 }
 
-/// The pauses of the pool's providers.
-fn refusals_of(state: &FleetState, pool: &str) -> Vec<BackoffKey> {
+/// Returns the backoff keys of the pool's providers.
+fn backoffs_of(state: &FleetState, pool: &str) -> Vec<BackoffKey> {
     let Some(spec) = state.pool_spec(pool) else { return Vec::new() };
-    let is_asked = |key: &&BackoffKey| {
+    let is_used = |key: &&BackoffKey| {
         spec.providers.iter().any(|provider| provider.name == key.provider.as_str())
     };
-    state.backoffs.keys().filter(is_asked).cloned().collect()
+    state.backoffs.keys().filter(is_used).cloned().collect()
 }

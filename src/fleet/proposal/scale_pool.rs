@@ -13,7 +13,7 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// An operator's target; it holds the autoscaler off until a time, or not.
+/// Sets a pool's target for an operator, optionally suspending the autoscaler until a given time.
 pub(super) fn apply(
     proposal: &ScalePool,
     state: &mut FleetState,
@@ -40,11 +40,12 @@ pub(super) fn apply(
 }
 
 impl FleetState {
-    /// Whether an operator may give a pool this target now.
+    /// Checks whether an operator may set this target for the pool.
     ///
     /// # Errors
     ///
-    /// What the log would answer: the pool does not exist, is being removed, or has other limits.
+    /// Returns the rejection that apply would give: the pool does not exist, is being removed, or
+    /// the target is outside its limits.
     pub fn check_scale(&self, pool: &str, target: u32) -> Result<(), Rejection> {
         check(self, pool, target).map(drop).map_err(|refusal| refusal.rejection)
     }
@@ -52,7 +53,7 @@ impl FleetState {
 
 fn check(state: &FleetState, pool: &str, target: u32) -> Result<Arc<Pool>, Refusal> {
     let pool = shared::pool(state, pool)?;
-    shared::check_stays(state, &pool)?;
+    shared::check_not_retiring(state, &pool)?;
     check_target(state, &pool, target)?;
     Ok(pool)
 }

@@ -1,14 +1,14 @@
 use navarch_proto::fleet::{Accepted, SetLevel};
 
-use super::repurchases;
+use super::relaunches;
 use crate::{
     event::{Context, Event, EventKind, Subject},
     outcome::Refusal,
     state::FleetState,
 };
 
-/// Raises the level of the group: the entries after this one count by its rules. It never goes back, since entries
-/// of the higher level may follow.
+/// Raises the group's feature level for all later entries. The level never decreases, because the
+/// log may contain entries that need it.
 pub(super) fn apply(
     proposal: &SetLevel,
     state: &mut FleetState,
@@ -30,7 +30,7 @@ pub(super) fn apply(
         state.audit.begin(&state.journal);
         let pools: Vec<_> = state.pools.keys().cloned().collect();
         for pool in pools {
-            repurchases::count_known(state, pool.as_str());
+            relaunches::count_known(state, pool.as_str());
         }
     }
     if let Some(adoption) = state.adoption {

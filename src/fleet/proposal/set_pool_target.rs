@@ -13,7 +13,8 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// The autoscaler's decision. A decision to leave the target as it is, is journalled once a reason.
+/// Records an autoscaler decision. A decision to keep the target is logged only when its reason
+/// changes.
 pub(super) fn apply(
     proposal: &SetPoolTarget,
     state: &mut FleetState,
@@ -22,7 +23,7 @@ pub(super) fn apply(
     let pool = shared::pool(state, &proposal.pool)?;
     let what = format!("pool {}", pool.name);
     shared::check_revision(&what, proposal.pool_revision, pool.revision)?;
-    shared::check_stays(state, &pool)?;
+    shared::check_not_retiring(state, &pool)?;
     check_target(state, &pool, proposal.target)?;
     let spec = state.pool_spec(pool.name.as_str()).filter(|_| proposal.start_cooldown);
     let cooldown = spec.map_or(pool.cooldown, |spec| Cooldown::begin(spec, context.now));
@@ -35,15 +36,15 @@ pub(super) fn apply(
             .reason(&after.reason)
             .change("target", pool.target, after.target)
             .change("cause", cause(&pool), cause(&after));
-        context.emit(tell_cooldown(event, pool.cooldown, cooldown));
+        context.emit(with_cooldown(event, pool.cooldown, cooldown));
         let after = Pool { revision: pool.revision.next(), ..after };
         state.pools.insert(pool.name.clone(), Arc::new(after));
     }
     Ok(shared::accepted_pool(state, pool.name.as_str()))
 }
 
-/// One deadline, or one each way where they differ.
-fn tell_cooldown(event: Event, before: Cooldown, after: Cooldown) -> Event {
+/// Adds the cooldown change to an event: one deadline, or one per direction if they differ.
+fn with_cooldown(event: Event, before: Cooldown, after: Cooldown) -> Event {
     if after.is_common() {
         let (before, after) = (ms_or_zero(before.later()), ms_or_zero(after.later()));
         return event.change("cooldown_until_ms", before, after);
@@ -55,7 +56,7 @@ fn tell_cooldown(event: Event, before: Cooldown, after: Cooldown) -> Event {
     )
 }
 
-/// What is kept of the decision, so that anybody can ask for it later.
+/// Returns the decision record that is stored for later queries.
 fn decision(proposal: &SetPoolTarget, pool: &Pool, now: LogTime) -> Option<Arc<LastDecision>> {
     if proposal.cause.is_empty() {
         return pool.decision.clone();
@@ -74,7 +75,7 @@ fn cause(pool: &Pool) -> &str {
     pool.decision.as_ref().map_or("", |decision| decision.cause.as_str())
 }
 
-/// That a target is within the pool's limits.
+/// Checks that a target is within the pool's limits.
 pub(super) fn check_target(state: &FleetState, pool: &Pool, target: u32) -> Result<(), Refusal> {
     let Some(spec) = state.pool_spec(pool.name.as_str()) else {
         return Err(Refusal::not_found(format!("pool {} is not configured", pool.name)));

@@ -8,15 +8,15 @@ use crate::{
     ids::{CommandId, InstanceId, NodeId, PoolName, ProviderName, Revision, check_text},
     limits::{MAX_PARAMETER_BYTES, MAX_PARAMETERS, MAX_REASON_BYTES},
     model::{
-        AdministrativeStep, CommandState, Instance, InstanceLocation, InstanceState, InstanceStep,
-        Node, NodeCommand, Pool, SchedulingState, status_word, type_word,
+        CommandState, Instance, InstanceLocation, InstanceState, InstanceStep, Node, NodeCommand,
+        Pool, SchedulingState, SchedulingStep, status_word, type_word,
     },
     outcome::Refusal,
     state::FleetState,
     text::stored,
 };
 
-/// A node that there is.
+/// Returns the node, or a not-found rejection.
 pub(super) fn node(state: &FleetState, id: &str) -> Result<Arc<Node>, Refusal> {
     let id = NodeId::new(id)?;
     state.nodes.get(id.as_str()).cloned().ok_or_else(|| {
@@ -24,7 +24,7 @@ pub(super) fn node(state: &FleetState, id: &str) -> Result<Arc<Node>, Refusal> {
     })
 }
 
-/// An instance that there is.
+/// Returns the instance, or a not-found rejection.
 pub(super) fn instance(state: &FleetState, id: &str) -> Result<Arc<Instance>, Refusal> {
     let id = InstanceId::new(id)?;
     state
@@ -34,7 +34,7 @@ pub(super) fn instance(state: &FleetState, id: &str) -> Result<Arc<Instance>, Re
         .ok_or_else(|| Refusal::not_found(format!("instance {id} is not on record")))
 }
 
-/// A pool that there is.
+/// Returns the pool, or a not-found rejection.
 pub(super) fn pool(state: &FleetState, name: &str) -> Result<Arc<Pool>, Refusal> {
     let name = PoolName::new(name)?;
     state.pools.get(name.as_str()).cloned().ok_or_else(|| {
@@ -42,8 +42,8 @@ pub(super) fn pool(state: &FleetState, name: &str) -> Result<Arc<Pool>, Refusal>
     })
 }
 
-/// That a pool is not on its way out.
-pub(super) fn check_stays(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
+/// Checks that the pool is not retiring.
+pub(super) fn check_not_retiring(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
     if !state.is_retiring(pool.name.as_str()) {
         return Ok(());
     }
@@ -54,7 +54,8 @@ pub(super) fn check_stays(state: &FleetState, pool: &Pool) -> Result<(), Refusal
     )))
 }
 
-/// That a record has not moved since the proposer read it; 0: it does not matter.
+/// Checks that a record is still at the revision that the proposer read. A `seen` of 0 skips the
+/// check.
 pub(super) fn check_revision(what: &str, seen: u64, is: Revision) -> Result<(), Refusal> {
     if seen == 0 || Revision(seen) == is {
         return Ok(());
@@ -64,39 +65,39 @@ pub(super) fn check_revision(what: &str, seen: u64, is: Revision) -> Result<(), 
     )))
 }
 
-/// What an accepted change of a node answers.
+/// Builds the outcome for an accepted change to a node.
 pub(super) fn accepted_node(state: &FleetState, id: &str) -> Accepted {
     state.nodes.get(id).map_or_else(Accepted::default, |node| accepted_of(node))
 }
 
-/// The same for a node in hand.
+/// Builds the accepted outcome from a node record.
 pub(super) fn accepted_of(node: &Node) -> Accepted {
     Accepted { revision: node.revision.0, node_status: node.status().into(), ..Accepted::default() }
 }
 
-/// What an accepted change of an instance answers.
+/// Builds the outcome for an accepted change to an instance.
 pub(super) fn accepted_instance(state: &FleetState, id: &str) -> Accepted {
     let revision = state.instances.get(id).map_or(0, |instance| instance.revision.0);
     Accepted { revision, ..Accepted::default() }
 }
 
-/// What an accepted change of a pool answers.
+/// Builds the outcome for an accepted change to a pool.
 pub(super) fn accepted_pool(state: &FleetState, name: &str) -> Accepted {
     let revision = state.pools.get(name).map_or(0, |pool| pool.revision.0);
     Accepted { revision, ..Accepted::default() }
 }
 
-/// What a step makes of a node's administrative state, or the refusal in words.
+/// Returns the node's scheduling state after `step`, or a rejection.
 pub(super) fn next_administrative(
     node: &Node,
-    step: AdministrativeStep,
+    step: SchedulingStep,
 ) -> Result<SchedulingState, Refusal> {
     node.administrative
         .next(step)
         .map_err(|why| Refusal::precondition(format!("node {} {why}", node.id)))
 }
 
-/// Gives a node another administrative state, with its reason, and tells of it.
+/// Sets a node's scheduling state and reason, and emits an event.
 pub(super) fn set_administrative(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -117,8 +118,8 @@ pub(super) fn set_administrative(
         record.administrative = administrative;
         record.administrative_reason = reason.clone();
         record.awaits_preflight = false;
-        // Said of what was decided before.
-        record.scheduler = record.scheduler.take().and_then(|word| word.waiting_for_nothing());
+        // `waits_for` described the previous drain.
+        record.scheduler = record.scheduler.take().and_then(|status| status.waiting_for_nothing());
     });
     let event = Event::new(kind, Subject::Node(node.id.as_str())).reason(&reason).change(
         "administrative",
@@ -128,13 +129,13 @@ pub(super) fn set_administrative(
     context.emit(with_status_change(event, state, node));
 }
 
-/// Adds a node's derived status, if that changed since `before`.
+/// Adds the node's status change to an event, if the status differs from that of `before`.
 pub(super) fn with_status_change(event: Event, state: &FleetState, before: &Node) -> Event {
     let after = state.nodes.get(before.id.as_str()).map_or(before.status(), |node| node.status());
     event.change("status", status_word(before.status()), status_word(after))
 }
 
-/// Marks the node of a machine that is gone, if there is one.
+/// Marks the instance's node, if any, as terminated.
 pub(super) fn terminate_node(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -148,12 +149,12 @@ pub(super) fn terminate_node(
     if node.instance_id.as_ref() != Some(&instance.id) {
         return;
     }
-    if let Ok(next) = node.administrative.next(AdministrativeStep::Terminate) {
+    if let Ok(next) = node.administrative.next(SchedulingStep::Terminate) {
         set_administrative(state, context, &node, (next, reason), EventKind::NodeTerminated);
     }
 }
 
-/// The state of an instance after a step; a refusal is journalled.
+/// Returns the instance's state after `step`. An invalid step is rejected and logged.
 pub(super) fn next_instance_state(
     instance: &Instance,
     step: InstanceStep,
@@ -162,16 +163,16 @@ pub(super) fn next_instance_state(
     instance.next(step).map_err(|why| refused_transition(instance, wanted, why))
 }
 
-/// A transition that an instance's state does not allow: for a person to read of.
+/// Builds the rejection and event for an invalid instance transition.
 pub(super) fn refused_transition(instance: &Instance, wanted: &str, why: &str) -> Refusal {
     let message = format!("instance {} is {}, cannot {wanted}: {why}", instance.id, instance.state);
     let event =
         Event::new(EventKind::InstanceTransitionRefused, Subject::Instance(instance.id.as_str()))
             .reason(&message);
-    Refusal::precondition(message).journalled(event)
+    Refusal::precondition(message).with_event(event)
 }
 
-/// Bounds on a command's parameters.
+/// Checks the count and size of a command's parameters.
 pub(super) fn check_parameters(parameters: &BTreeMap<String, String>) -> Result<(), Refusal> {
     if parameters.len() > MAX_PARAMETERS {
         return Err(Refusal::invalid(format!(
@@ -188,7 +189,8 @@ pub(super) fn check_parameters(parameters: &BTreeMap<String, String>) -> Result<
     Ok(())
 }
 
-/// A command that the control plane carries out itself, checked; none: it was not issued as a command.
+/// Builds a succeeded command record for an action that the control plane performs itself. Returns
+/// `None` if no command id was given.
 pub(super) fn completed_command(
     state: &FleetState,
     context: &Context<'_>,
@@ -217,7 +219,7 @@ pub(super) fn completed_command(
     }))
 }
 
-/// Keeps a completed command, and adds its id to the answer.
+/// Stores a completed command and adds its id to the outcome.
 pub(super) fn record_completed(
     state: &mut FleetState,
     command: Option<NodeCommand>,
@@ -231,14 +233,14 @@ pub(super) fn record_completed(
     Accepted { command_id, ..accepted }
 }
 
-/// Tells of a command.
+/// Builds the event for a command's state change.
 pub(super) fn command_event(kind: EventKind, command: &NodeCommand, after: CommandState) -> Event {
     Event::new(kind, Subject::Node(command.node_id.as_str()))
         .reason(&format!("command {} ({})", command.id, type_word(command.command_type)))
         .change("command", command.state, after)
 }
 
-/// Gives a command its end and tells of it.
+/// Records a command's final state and emits an event.
 pub(super) fn finish_command(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -271,8 +273,9 @@ pub(super) fn finish_command(
     });
 }
 
-/// Ends the repairs that a node's agent was told to make: it takes work again, which they would end. From level 1 on.
-pub(super) fn call_off_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
+/// Expires a node's open repair commands, which would kill its work once it is back in service.
+/// Does nothing at level 0.
+pub(super) fn cancel_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
     let open = state.commands.open(node_id).filter(|command| command.repair().is_some());
     let open: Vec<Arc<NodeCommand>> = open.filter(|_| state.level() > 0).cloned().collect();
     for command in open {
@@ -285,7 +288,8 @@ pub(super) fn call_off_repairs(state: &mut FleetState, context: &mut Context<'_>
     }
 }
 
-/// An order that was to take a machine's place does not: the machine counts again by itself.
+/// Cancels the replacement that `instance` was launched for, so that the old instance counts toward
+/// the size again.
 pub(super) fn release_replaced(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -299,7 +303,7 @@ pub(super) fn release_replaced(
     }
 }
 
-/// Takes the mark of a machine that is to be replaced away.
+/// Clears an instance's `replaced_by` link and emits an event.
 pub(super) fn keep_instance(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -314,7 +318,7 @@ pub(super) fn keep_instance(
     state.instances.update(id, |record| record.replaced_by = None);
 }
 
-/// Where a machine is or is to be, checked.
+/// Validates an instance's provider, location and type.
 pub(super) fn place(
     state: &mut FleetState,
     provider: &str,
@@ -332,7 +336,7 @@ pub(super) fn place(
     })
 }
 
-/// Nobody could give a machine of an unknown provider back.
+/// Checks that the provider is configured, because otherwise its machines could not be terminated.
 pub(super) fn check_provider(state: &FleetState, name: &str) -> Result<(), Refusal> {
     if state.provider_spec(name).is_some() {
         return Ok(());
@@ -342,19 +346,20 @@ pub(super) fn check_provider(state: &FleetState, name: &str) -> Result<(), Refus
     )))
 }
 
-/// A note on a pool that says why something is not done for it; empty: nothing holds it.
+/// Describes one kind of pool hold, which is stored as a reason string. An empty reason means no
+/// hold.
 pub(super) struct Hold {
     /// The field's name in events.
     pub(super) field: &'static str,
-    /// The note in a pool's record.
+    /// Accesses the reason field in a pool's record.
     pub(super) note: fn(&mut Pool) -> &mut Arc<str>,
-    /// What is told when the note is made or changed.
+    /// The event emitted when the hold is set or changed.
     pub(super) held: EventKind,
-    /// What is told when it is taken away.
+    /// The event emitted when the hold is cleared.
     pub(super) released: EventKind,
 }
 
-/// Makes, changes or takes away a note on the pool `name`.
+/// Sets, changes or clears a hold on the pool `name`.
 pub(super) fn note_hold(
     hold: &Hold,
     (name, reason): (&str, &str),

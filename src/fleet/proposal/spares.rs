@@ -1,5 +1,5 @@
-//! Nodes become spares and step in. Each proposal checks the counts again, so a stale plan cannot use a spare twice or too
-//! early. From level 1 on.
+//! Reservation and activation of spares. Each proposal rechecks the counts, so a stale plan cannot
+//! use a spare twice or too early. Requires level 1.
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ pub(super) fn reserve(
     Ok(shared::accepted_node(state, id.as_str()))
 }
 
-/// Makes an active node a spare if its pool does not need it in service. Entries that make a node active call this, so that no
-/// scheduler sees the node active in between.
+/// Makes an active node a spare if its pool does not need it in service. Entries that make a node
+/// active call this, so that no scheduler sees the node active in between.
 pub(super) fn reserve_if_surplus(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -123,7 +123,7 @@ fn count_activation(state: &mut FleetState, node: &Node, pool: &str) {
     }
 }
 
-/// The old pool pays for the machine until now.
+/// Moves an instance to another pool. Its cost so far is charged to the old pool.
 fn move_instance(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -136,7 +136,7 @@ fn move_instance(
             .nodes
             .update(node.id.as_str(), |record| record.enter_pool(Some(pool.clone()), level, now));
     }
-    state.close_bill(instance, 0);
+    state.record_final_cost(instance, 0);
     state.instances.remove(id);
     state.instances.insert(Instance {
         pool: pool.clone(),

@@ -1,4 +1,4 @@
-//! What a fleet specification must be, before any of it takes effect.
+//! Validation of a fleet specification before any of it takes effect.
 
 use std::fmt::Display;
 
@@ -12,10 +12,10 @@ use crate::{
     settings::effective,
 };
 
-/// How a pool may choose among its providers; empty: by priority.
+/// The valid provider selection strategies. Empty means `priority`.
 const STRATEGIES: [&str; 5] = ["", "priority", "cost", "availability", "round-robin"];
 
-/// Checks a specification whose providers and pools are in order.
+/// Validates a specification whose providers and pools are sorted by name.
 pub(super) fn check(spec: &FleetSpec) -> Result<(), Refusal> {
     check_size(spec)?;
     if let Some(settings) = &spec.settings {
@@ -31,7 +31,7 @@ pub(super) fn check(spec: &FleetSpec) -> Result<(), Refusal> {
     unique("pool", spec.pools.iter().map(|pool| &pool.name))
 }
 
-/// The bounds alone.
+/// Checks only the specification's size limits.
 pub(super) fn check_size(spec: &FleetSpec) -> Result<(), Refusal> {
     at_most("bytes of the specification", spec.encoded_len(), MAX_SPEC_BYTES)?;
     at_most("providers", spec.providers.len(), MAX_PROVIDERS)?;
@@ -45,7 +45,7 @@ fn at_most(what: &str, is: usize, limit: usize) -> Result<(), Refusal> {
     Err(Refusal::invalid(format!("{is} {what}; the limit is {limit}")))
 }
 
-/// That no name comes twice among names in order.
+/// Checks that sorted names contain no duplicates.
 fn unique<'a>(what: &str, names: impl Iterator<Item = &'a String>) -> Result<(), Refusal> {
     let mut before: Option<&String> = None;
     for name in names {
@@ -79,7 +79,7 @@ fn check_provider(provider: &ProviderSpec) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Retiring is what becomes of what a file leaves out.
+/// Builds the rejection for a configuration that sets `retiring`, which only apply may set.
 fn retires_itself(what: &str, name: &str) -> Refusal {
     Refusal::invalid(format!(
         "{what} {name} is marked as retiring; leave it out of the file instead"

@@ -7,8 +7,8 @@ use crate::{
     time::LogTime,
 };
 
-/// A machine bears the mark of a group that was restored from a snapshot of this fleet later: that group manages the machines now.
-/// This one buys and ends nothing any more.
+/// Records that a later restore of this fleet has taken over its machines, as a machine's label
+/// shows. This group then stops launching and terminating.
 pub(super) fn apply(
     proposal: &StandDown,
     state: &mut FleetState,

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{Accepted, TerminateInstance};
 
-use super::{repurchases, shared};
+use super::{relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
@@ -10,7 +10,7 @@ use crate::{
     text::stored,
 };
 
-/// Decides to give a machine back, before the provider hears of it.
+/// Marks an instance for termination, before the provider is called.
 pub(super) fn apply(
     proposal: &TerminateInstance,
     state: &mut FleetState,
@@ -30,7 +30,7 @@ pub(super) fn apply(
             record.enter(after, context.now);
             record.status_message = stored(&proposal.reason, MAX_REASON_BYTES);
         });
-        repurchases::shrink(state, &instance);
+        relaunches::shrink(state, &instance);
         shared::release_replaced(state, context, &instance, "its replacement is given back");
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))

@@ -1,4 +1,4 @@
-//! What admits people and programs. From level 1 on.
+//! Creation, rotation and revocation of API tokens. Requires level 1.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::{
     time::{LogTime, ms_or_zero},
 };
 
-/// Admits whoever has the secret of this hash.
+/// Creates a token from the hash of its secret.
 pub(super) fn create(
     proposal: &CreateToken,
     state: &mut FleetState,
@@ -71,7 +71,7 @@ pub(super) fn create(
     Ok(Accepted::default())
 }
 
-/// Gives a token another secret; the old one admits for a while.
+/// Replaces a token's secret. The old one stays valid for a grace period.
 pub(super) fn rotate(
     proposal: &RotateToken,
     state: &mut FleetState,
@@ -99,7 +99,7 @@ pub(super) fn rotate(
     Ok(Accepted::default())
 }
 
-/// Admits nobody by that token any more.
+/// Revokes a token.
 pub(super) fn revoke(
     proposal: &RevokeToken,
     state: &mut FleetState,
@@ -114,7 +114,7 @@ pub(super) fn revoke(
     Ok(Accepted::default())
 }
 
-/// A name becomes part of `token:<name>` in the journal and of commands.
+/// Validates a token name, which appears as `token:<name>` in events and commands.
 fn checked_name(name: &str) -> Result<&str, Refusal> {
     let is_plain = |sign: char| sign.is_alphanumeric() || "-_.@".contains(sign);
     if name.is_empty() || name.len() > MAX_TOKEN_NAME_BYTES || !name.chars().all(is_plain) {
@@ -147,7 +147,7 @@ fn join_terms(proposal: &CreateToken, role: TokenRole) -> Result<Option<JoinTerm
     Err(Refusal::invalid("only a token of role join names nodes and how many may join"))
 }
 
-/// The pools need not be configured yet.
+/// Builds a token's scope. The pools need not be configured yet.
 fn scope(names: &[String], role: TokenRole) -> Result<Scope, Refusal> {
     if role == TokenRole::Admin && !names.is_empty() {
         return Err(Refusal::invalid(

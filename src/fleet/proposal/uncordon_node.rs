@@ -7,14 +7,14 @@ use super::{shared, spares};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
-    model::{AdministrativeStep, Health, Node, SchedulingState, verdict_word},
+    model::{Health, Node, SchedulingState, SchedulingStep, verdict_word},
     outcome::Refusal,
     state::FleetState,
     text::stored,
 };
 
-/// Has a node take work again: lifts a cordon, cancels a drain, and clears a latched unhealthy verdict unless that is to
-/// stay.
+/// Returns a node to service: removes its cordon, cancels its drain, and clears a latched verdict
+/// unless `keep_verdict` is set.
 pub(super) fn apply(
     proposal: UncordonNode,
     state: &mut FleetState,
@@ -29,8 +29,8 @@ pub(super) fn apply(
         )));
     }
     let step = match proposal.keep_cordon {
-        true => AdministrativeStep::Restore,
-        false => AdministrativeStep::Uncordon,
+        true => SchedulingStep::Restore,
+        false => SchedulingStep::Uncordon,
     };
     let next = match shared::next_administrative(&node, step) {
         Ok(next) => next,
@@ -43,7 +43,8 @@ pub(super) fn apply(
     let command = shared::completed_command(state, context, &node, issued)?;
     state.end_spare(&node);
     uncordon(state, context, &node, (next, &proposal.reason, clears));
-    // These have no jobs. A node that a person uncordons may have some, and the controller finds an idle one.
+    // These nodes have no jobs, so they can become spares. A manually uncordoned node may have
+    // jobs, so the controller picks an idle one.
     if proposal.keep_cordon || node.awaits_preflight || node.is_idle_as_spare() {
         spares::reserve_if_surplus(state, context, node.id.as_str());
     }
@@ -66,7 +67,7 @@ fn uncordon(
         }
     });
     if clears {
-        shared::call_off_repairs(state, context, node.id.as_str());
+        shared::cancel_repairs(state, context, node.id.as_str());
     }
     let mut event = Event::new(EventKind::NodeUncordoned, Subject::Node(node.id.as_str()))
         .reason(reason)

@@ -14,13 +14,13 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandTable {
     by_id: OrdMap<CommandId, Arc<NodeCommand>>,
-    /// Open ones of a node, in the order they were issued in.
+    /// Each node's open commands, in issue order.
     open: Index<NodeId, (u64, CommandId)>,
-    /// Finished ones of a node, in the order they ended in.
+    /// Each node's finished commands, by finish time.
     finished: Index<NodeId, (LogTime, u64, CommandId)>,
-    /// Open ones by deadline.
+    /// Open commands by deadline.
     deadlines: OrdSet<(LogTime, CommandId)>,
-    /// Finished ones by when they ended.
+    /// Finished commands by finish time.
     ends: OrdSet<(LogTime, CommandId)>,
 }
 
@@ -45,7 +45,7 @@ impl CommandTable {
         self.open.count(node)
     }
 
-    /// A node's finished commands, in the order they ended in.
+    /// Returns a node's finished commands, oldest first.
     pub(crate) fn finished<'a>(
         &'a self,
         node: &str,
@@ -53,12 +53,12 @@ impl CommandTable {
         self.finished.get(node).filter_map(|(_, _, id)| self.by_id.get(id))
     }
 
-    /// Open ones, the nearest deadline first.
+    /// Returns the open commands, earliest deadline first.
     pub(crate) fn deadlines(&self) -> impl Iterator<Item = (LogTime, &CommandId)> {
         self.deadlines.iter().map(|(at, id)| (*at, id))
     }
 
-    /// Finished ones, the longest finished first.
+    /// Returns all finished commands, oldest first.
     pub(crate) fn ends(&self) -> impl Iterator<Item = (LogTime, &CommandId)> {
         self.ends.iter().map(|(at, id)| (*at, id))
     }
@@ -72,7 +72,7 @@ impl CommandTable {
         self.bound_finished(&node);
     }
 
-    /// Changes a command. The change leaves id, node and sequence as they are.
+    /// Updates a command. `change` must not modify its id, node or sequence.
     pub(crate) fn update(&mut self, id: &str, change: impl FnOnce(&mut NodeCommand)) {
         let Some(stored) = self.by_id.get(id) else {
             return;
@@ -101,7 +101,7 @@ impl CommandTable {
         }
     }
 
-    /// The oldest finished commands make room at once, so that no node's history can grow.
+    /// Evicts a node's oldest finished commands until it is within the limit.
     fn bound_finished(&mut self, node: &NodeId) {
         while self.finished.count(node) > MAX_FINISHED_COMMANDS {
             let Some((_, _, oldest)) = self.finished.first(node).cloned() else {
@@ -135,7 +135,7 @@ impl CommandTable {
         }
     }
 
-    /// Whether every index says what a full scan says.
+    /// Returns whether every index matches a full scan.
     #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self::default();

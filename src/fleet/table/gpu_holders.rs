@@ -2,7 +2,8 @@ use imbl::OrdSet;
 
 use crate::{ids::NodeNumber, model::inventory};
 
-/// Which nodes report which GPUs. A GPU takes 8 bytes: the UUIDs themselves would take as much memory again as the inventories.
+/// Maps GPUs to the nodes that report them, using short hashes at 8 bytes per GPU. Full UUIDs would
+/// double the inventories' memory use.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GpuHolders(OrdSet<(u32, NodeNumber)>);
 
@@ -12,14 +13,14 @@ impl GpuHolders {
         self.0.extend(entries(node, packed));
     }
 
-    /// Takes them out.
+    /// Removes the GPUs of a node's packed inventory.
     pub(super) fn remove(&mut self, node: NodeNumber, packed: &[u8]) {
         for entry in entries(node, packed) {
             self.0.remove(&entry);
         }
     }
 
-    /// The nodes that may report a GPU. Others can be among them, for two UUIDs may have one hash.
+    /// Returns the nodes that may report a GPU. Hash collisions can add false positives.
     pub(super) fn of(&self, uuid: &str) -> impl Iterator<Item = NodeNumber> {
         let hash = short_hash(uuid);
         let range = (hash, NodeNumber(0))..=(hash, NodeNumber(u32::MAX));
@@ -28,7 +29,7 @@ impl GpuHolders {
 }
 
 fn entries(node: NodeNumber, packed: &[u8]) -> impl Iterator<Item = (u32, NodeNumber)> + use<> {
-    // The bytes are our own encoding, as for `Node::inventory`.
+    // Decoding cannot fail, because this crate encoded the bytes.
     let uuids = inventory::uuids(packed).into_iter().flatten();
     uuids.filter(|uuid| !uuid.is_empty()).map(move |uuid| (short_hash(&uuid), node))
 }

@@ -8,11 +8,11 @@ use crate::{
     time::LogTime,
 };
 
-/// The GPUs that something happened to, by UUID; a node's id stands for events that name no GPU.
+/// GPU incident histories by UUID. Incidents that name no GPU are stored under the node id.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GpuRecordTable {
     by_gpu: OrdMap<Arc<str>, Arc<GpuRecord>>,
-    /// By when something last happened to them.
+    /// GPUs by the time of their latest incident.
     by_last: OrdSet<(LogTime, Arc<str>)>,
     incidents: usize,
 }
@@ -30,7 +30,7 @@ impl GpuRecordTable {
         self.by_gpu.is_empty()
     }
 
-    /// Adds an incident. Where there is no room, the GPU goes that nothing has happened to for longest.
+    /// Adds an incident. A full table evicts the least recently affected GPU.
     pub(crate) fn add(&mut self, gpu: &str, incident: GpuIncident) {
         let mut record = self.take(gpu).unwrap_or_default();
         record.add(incident);
@@ -41,7 +41,7 @@ impl GpuRecordTable {
         self.put(Arc::from(gpu), record);
     }
 
-    /// Puts a record in place that was read from a snapshot.
+    /// Inserts a GPU's whole history, for example from a snapshot.
     pub(crate) fn put(&mut self, gpu: Arc<str>, record: GpuRecord) {
         let Some(last_at) = record.last_at() else { return };
         self.incidents += record.incidents().len();
@@ -49,13 +49,14 @@ impl GpuRecordTable {
         self.by_gpu.insert(gpu, Arc::new(record));
     }
 
-    /// When something is to be dropped: an hour late, so that one look an hour is enough for all.
+    /// Returns the time of the next cleanup. It is delayed by an hour so that expirations are
+    /// batched.
     pub(crate) fn next_expiry(&self) -> Option<LogTime> {
         let (last_at, _) = self.by_last.get_min()?;
         Some(last_at.plus_ms(RETAIN_INCIDENTS_MS + HISTORY_SLACK_MS))
     }
 
-    /// Forgets GPUs that nothing has happened to for long, at most `limit`; how many.
+    /// Removes up to `limit` GPUs without recent incidents, and returns how many were removed.
     pub(crate) fn drop_expired(&mut self, now: LogTime, limit: usize) -> usize {
         if self.next_expiry().is_none_or(|at| at > now) {
             return 0;
@@ -93,9 +94,8 @@ mod tests {
         GpuIncident { kind: GpuIncidentKind::Fault, at, last_at: at, count: 1, node_id, text }
     }
 
-    /// Without it a fleet that goes on for years would keep every GPU that ever failed in it.
     #[test]
-    fn the_gpu_that_nothing_happened_to_for_longest_goes_first() {
+    fn least_recently_affected_gpu_is_evicted_first() {
         let mut table = GpuRecordTable::default();
         for number in 0..MAX_INCIDENTS as u64 {
             table.add(&format!("GPU-{number}"), fault(number));

@@ -9,7 +9,7 @@ use crate::{
     time::LogTime,
 };
 
-/// The histories of the nodes that have one; a node that reports no events costs nothing here.
+/// Health event histories by node. A node without events has no entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HistoryTable {
     by_node: OrdMap<NodeId, Arc<NodeHistory>>,
@@ -28,12 +28,12 @@ impl HistoryTable {
         self.by_node.iter()
     }
 
-    /// Events of all nodes.
+    /// Returns the total number of events across all nodes.
     pub(crate) fn events(&self) -> usize {
         self.events
     }
 
-    /// Events that there was no room for, or no longer.
+    /// Returns the number of events dropped or evicted for lack of space.
     pub(crate) fn displaced(&self) -> u64 {
         self.displaced
     }
@@ -42,7 +42,7 @@ impl HistoryTable {
         self.displaced = displaced;
     }
 
-    /// Adds what a node reported, in order. What it holds already, and what comes twice, counts once.
+    /// Appends a node's reported events, skipping duplicates.
     pub(crate) fn remember(
         &mut self,
         node: &NodeId,
@@ -56,7 +56,8 @@ impl HistoryTable {
             }
             history.drop_expired(event.at);
             if self.events + history.events().len() >= MAX_HISTORY {
-                // Whoever reports much makes room itself; others lose nothing.
+                // At the fleet-wide limit, a node evicts only its own events, so a noisy node
+                // cannot affect others.
                 self.displaced += 1;
                 if history.events().is_empty() {
                     continue;
@@ -69,7 +70,7 @@ impl HistoryTable {
         self.put(node.clone(), history);
     }
 
-    /// Puts a history in place that was read from a snapshot.
+    /// Inserts a node's whole history, for example from a snapshot.
     pub(crate) fn put(&mut self, node: NodeId, history: NodeHistory) {
         let Some(oldest) = history.events().first() else { return };
         self.events += history.events().len();
@@ -84,13 +85,14 @@ impl HistoryTable {
         }
     }
 
-    /// When something is to be dropped: an hour late, so that one look an hour is enough for all nodes.
+    /// Returns the time of the next cleanup. It is delayed by an hour so that expirations are
+    /// batched.
     pub(crate) fn next_expiry(&self) -> Option<LogTime> {
         let (oldest, _) = self.by_oldest.get_min()?;
         Some(oldest.plus_ms(RETAIN_HISTORY_MS + HISTORY_SLACK_MS))
     }
 
-    /// Forgets what no window reaches any more, of at most `limit` nodes; of how many.
+    /// Removes expired events from up to `limit` nodes, and returns the number of nodes affected.
     pub(crate) fn drop_expired(&mut self, now: LogTime, limit: usize) -> usize {
         if self.next_expiry().is_none_or(|at| at > now) {
             return 0;
@@ -121,7 +123,7 @@ impl HistoryTable {
         Some(Arc::unwrap_or_clone(history))
     }
 
-    /// Whether every index says what a full scan says.
+    /// Returns whether every index matches a full scan.
     #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self { displaced: self.displaced, ..Self::default() };

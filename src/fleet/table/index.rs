@@ -2,7 +2,7 @@ use std::borrow::Borrow;
 
 use imbl::{OrdMap, OrdSet};
 
-/// From one key to many ids, both in order. A key without ids takes no memory.
+/// A sorted multimap from keys to ids. Keys without ids are removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Index<K: Ord, V: Ord>(OrdMap<K, OrdSet<V>>);
 
@@ -76,9 +76,8 @@ impl<K: Ord + Clone, V: Ord + Clone> Index<K, V> {
 mod tests {
     use super::*;
 
-    /// Emptied keys that stayed would make the index grow with every pool that ever was.
     #[test]
-    fn keeps_no_empty_key() {
+    fn index_removes_a_key_with_its_last_id() {
         let mut index: Index<u8, u8> = Index::default();
         index.insert(&1, 7);
         index.insert(&1, 5);

@@ -13,14 +13,15 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InstanceTable {
     by_id: OrdMap<InstanceId, Arc<Instance>>,
-    /// Provider's references repeat only where the machine of an earlier record is gone.
+    /// Instances by provider reference. A reference repeats only after its earlier machine is
+    /// terminated.
     by_ref: OrdMap<ProviderRef, OrdMap<ProviderName, OrdSet<InstanceId>>>,
     by_pool: Index<PoolName, InstanceId>,
     by_state: Index<InstanceState, InstanceId>,
-    /// Finished ones, by when their last state began.
+    /// Finished instances, by the time of their last state change.
     finished: OrdSet<(LogTime, InstanceId)>,
     counts: OrdMap<PoolName, PoolCounts>,
-    /// Records of each provider that may have a machine.
+    /// The number of instances per provider that may have a machine.
     occupying: OrdMap<ProviderName, u32>,
 }
 
@@ -33,7 +34,8 @@ impl InstanceTable {
         self.by_id.get(id)
     }
 
-    /// The record of a provider's machine: the one that may still have it, else any that had it.
+    /// Finds the instance for a provider's machine id, preferring one whose machine may still
+    /// exist.
     pub(crate) fn by_ref(&self, provider: &str, provider_ref: &str) -> Option<&Arc<Instance>> {
         let ids = self.by_ref.get(provider_ref)?.get(provider)?;
         let mut last = None;
@@ -46,7 +48,7 @@ impl InstanceTable {
         last
     }
 
-    /// The record of a machine whose provider is not known: by its reference alone.
+    /// Finds an instance by machine id at any provider.
     pub(crate) fn by_any_ref(&self, provider_ref: &str) -> Option<&Arc<Instance>> {
         let providers = self.by_ref.get(provider_ref)?;
         providers.keys().find_map(|provider| self.by_ref(provider.as_str(), provider_ref))
@@ -56,7 +58,7 @@ impl InstanceTable {
         self.by_id.iter().map(|(_, instance)| instance)
     }
 
-    /// Those whose id is greater.
+    /// Returns the instances whose id sorts after `id`.
     pub(crate) fn after<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Arc<Instance>> {
         let range = (std::ops::Bound::Excluded(id), std::ops::Bound::Unbounded);
         self.by_id.range::<_, str>(range).map(|(_, instance)| instance)
@@ -81,12 +83,12 @@ impl InstanceTable {
         self.counts.get(pool).copied().unwrap_or_default()
     }
 
-    /// How many of a provider's machines may be there.
+    /// Counts a provider's instances that may have a machine.
     pub(crate) fn occupying(&self, provider: &str) -> u32 {
         self.occupying.get(provider).copied().unwrap_or_default()
     }
 
-    /// Finished ones, the longest finished first.
+    /// Returns the finished instances, oldest first.
     pub(crate) fn finished(&self) -> impl Iterator<Item = (LogTime, &InstanceId)> {
         self.finished.iter().map(|(at, id)| (*at, id))
     }
@@ -99,7 +101,8 @@ impl InstanceTable {
         self.by_id.insert(instance.id.clone(), instance);
     }
 
-    /// Changes an instance and raises its revision. The change leaves id, pool and provider as they are.
+    /// Updates an instance and increments its revision. `change` must not modify its id, pool or
+    /// provider.
     pub(crate) fn update(&mut self, id: &str, change: impl FnOnce(&mut Instance)) {
         let Some(stored) = self.by_id.get(id) else {
             return;
@@ -179,7 +182,7 @@ impl InstanceTable {
         }
     }
 
-    /// Whether every index says what a full scan says.
+    /// Returns whether every index matches a full scan.
     #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self::default();

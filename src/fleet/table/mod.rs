@@ -1,14 +1,14 @@
-//! The fleet's records with the indexes that find them, kept in step by construction: a record changes only
-//! through its table.
+//! Indexed tables of the fleet's records. A record changes only through its table, which keeps the
+//! indexes consistent.
 //!
-//! | file | principal type |
+//! | module | main type |
 //! |---|---|
-//! | `index` | [`Index`]: from one key to many ids |
-//! | `node_table` | [`NodeTable`]: by id, number, pool; those that want attention; last-seen times |
-//! | `instance_table` | [`InstanceTable`]: by id, provider's reference, pool, state; counts; retention |
+//! | `index` | [`Index`]: a multimap from a key to ids |
+//! | `node_table` | [`NodeTable`]: by id, number, pool; inactive nodes; last-seen times |
+//! | `instance_table` | [`InstanceTable`]: by id, machine id, pool, state; counts; retention |
 //! | `history_table` | [`HistoryTable`]: the health events of nodes; retention |
 //! | `gpu_holders` | [`GpuHolders`]: which nodes report a GPU |
-//! | `gpu_record_table` | [`GpuRecordTable`]: what happened to GPUs; retention |
+//! | `gpu_record_table` | [`GpuRecordTable`]: GPU incident history; retention |
 //! | `command_table` | [`CommandTable`]: by id, node; deadlines; retention |
 
 mod command_table;

@@ -32,7 +32,7 @@ impl Default for NodeTable {
             attention: OrdSet::new(),
             gpu_holders: GpuHolders::default(),
             last_seen: OrdMap::new(),
-            // 0 never names a node, so that a forgotten field is noticed.
+            // Numbers start at 1, so that an unset field never matches a node.
             next_number: 1,
         }
     }
@@ -55,7 +55,7 @@ impl NodeTable {
         self.by_id.iter().map(|(_, node)| node)
     }
 
-    /// Those whose id is greater.
+    /// Returns the nodes whose id sorts after `id`.
     pub(crate) fn after<'a>(&'a self, id: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
         let range = (std::ops::Bound::Excluded(id), std::ops::Bound::Unbounded);
         self.by_id.range::<_, str>(range).map(|(_, node)| node)
@@ -77,7 +77,7 @@ impl NodeTable {
         self.by_pool.keys().map(PoolName::as_str)
     }
 
-    /// How many nodes count towards no pool.
+    /// Counts the nodes that have no pool.
     pub(crate) fn without_pool(&self) -> usize {
         self.by_id.len().saturating_sub(self.by_pool.len())
     }
@@ -98,7 +98,7 @@ impl NodeTable {
         }
     }
 
-    pub(crate) fn wanting_attention(&self) -> impl Iterator<Item = &Arc<Node>> {
+    pub(crate) fn inactive(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.attention.iter().filter_map(|id| self.by_id.get(id))
     }
 
@@ -110,14 +110,14 @@ impl NodeTable {
         self.next_number = next_number;
     }
 
-    /// A number that no node ever had; none: all are used up.
+    /// Allocates a new node number, or returns `None` if all are used.
     pub(crate) fn mint_number(&mut self) -> Option<NodeNumber> {
         let number = NodeNumber(self.next_number);
         self.next_number = self.next_number.checked_add(1)?;
         Some(number)
     }
 
-    /// Whether another living node reports the same GPU.
+    /// Returns whether another node that is neither lost nor terminated reports the same GPU.
     pub(crate) fn is_gpu_shared(&self, id: &NodeId, uuid: &str) -> bool {
         let nodes = self.gpu_holders.of(uuid).filter_map(|number| {
             let other = self.by_number.get(&number)?;
@@ -132,11 +132,12 @@ impl NodeTable {
     pub(crate) fn insert(&mut self, node: impl Into<Arc<Node>>) {
         let node = node.into();
         self.gpu_holders.add(node.number, &node.inventory);
-        self.show(node);
+        self.insert_without_gpu_index(node);
     }
 
-    /// The same for a fleet that is only read: nobody asks it who else reports a GPU, which takes longest to prepare.
-    pub(crate) fn show(&mut self, node: Arc<Node>) {
+    /// Adds a node without indexing its GPUs. Read-only views use this, because that index is the
+    /// slowest to build.
+    pub(crate) fn insert_without_gpu_index(&mut self, node: Arc<Node>) {
         self.by_number.insert(node.number, node.id.clone());
         if let Some(pool) = &node.pool {
             self.by_pool.insert(pool, node.id.clone());
@@ -148,7 +149,7 @@ impl NodeTable {
         self.by_id.insert(node.id.clone(), node);
     }
 
-    /// Changes a node and raises its revision. The change leaves id and number as they are.
+    /// Updates a node and increments its revision. `change` must not modify its id or number.
     pub(crate) fn update(&mut self, id: &str, change: impl FnOnce(&mut Node)) {
         let Some(stored) = self.by_id.get_mut(id) else {
             return;
@@ -211,9 +212,9 @@ impl NodeTable {
         self.last_seen.iter().map(|(number, seen)| (*number, *seen))
     }
 
-    /// Takes a heartbeat in; an older one than is known changes nothing, and nor does a forgotten node's. Below level 2
-    /// an unknown utilization keeps the previous value, which then looks fresh.
-    pub(crate) fn see(&mut self, number: NodeNumber, seen: LastSeen, level: u32) {
+    /// Records a heartbeat, unless it is outdated or from an unknown node. Below level 2, an
+    /// unknown utilization keeps the previous value, which then appears fresh.
+    pub(crate) fn record_heartbeat(&mut self, number: NodeNumber, seen: LastSeen, level: u32) {
         if let Some(known) = self.last_seen.get_mut(&number) {
             if known.at <= seen.at {
                 let utilization = seen.utilization.or(known.utilization.filter(|_| level < 2));
@@ -224,7 +225,7 @@ impl NodeTable {
         }
     }
 
-    /// Whether every index says what a full scan says.
+    /// Returns whether every index matches a full scan.
     #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self { next_number: self.next_number, ..Self::default() };

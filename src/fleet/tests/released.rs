@@ -1,4 +1,5 @@
-//! Logs and journals of every release, as `examples/record_log.rs` kept them in `tests/released`.
+//! Compatibility tests against each release's log and event kinds, which `examples/record_log.rs`
+//! recorded in `tests/released`.
 
 #![allow(
     clippy::unwrap_used,
@@ -11,7 +12,7 @@ use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use navarch_fleet::{EventKind, FleetState};
 
-/// The folder of each release that has such a file, and what is in the file.
+/// Returns the folder and the contents of file `name`, for each release that has it.
 fn files(name: &str) -> Vec<(PathBuf, Vec<u8>)> {
     let all = navarch_testing::workspace_path("tests/released");
     let folders = fs::read_dir(all).unwrap().map(|entry| entry.unwrap().path());
@@ -25,9 +26,8 @@ fn lines(bytes: Vec<u8>) -> Vec<String> {
     String::from_utf8(bytes).unwrap().lines().map(str::to_owned).collect()
 }
 
-/// Without it a replica that starts with this build would make another state of its old log than the others have.
 #[test]
-fn released_logs_come_to_the_same_states() {
+fn released_logs_replay_to_the_same_state_hashes() {
     for (folder, log) in files("log.zst") {
         let hashes = lines(fs::read(folder.join("hashes.txt")).unwrap());
         let hashes: BTreeMap<u64, &str> = hashes
@@ -48,25 +48,21 @@ fn released_logs_come_to_the_same_states() {
                 let now = blake3::Hash::from_bytes(state.hash()).to_string();
                 assert!(
                     now == *hash,
-                    "{release}: the entries up to {index}, the last 100 at most, come to another state than in that \
-                     release, so replicas of both would differ: rules and stored texts stay as they were"
+                    "{release}: the state hash at entry {index} differs from that release's, so \
+                     replicas would diverge. The cause is in the last 100 entries. Apply rules \
+                     and stored text must not change"
                 );
             }
         }
-        assert_eq!(hashes.keys().last(), Some(&index), "{release}: the log is not whole");
+        assert_eq!(hashes.keys().last(), Some(&index), "{release}: the log is truncated");
     }
 }
 
-/// Without it whoever waits for a kind of event would wait for ever after an upgrade.
 #[test]
-fn released_kinds_of_events_stay() {
+fn released_event_kinds_still_exist() {
     for (folder, events) in files("events.txt") {
         let known = |kind: &String| EventKind::ALL.iter().any(|known| known.as_str() == kind);
         let gone: Vec<_> = lines(events).into_iter().filter(|kind| !known(kind)).collect();
-        assert!(
-            gone.is_empty(),
-            "{}: kinds of events that there are no more: {gone:?}",
-            folder.display()
-        );
+        assert!(gone.is_empty(), "{}: these event kinds were removed: {gone:?}", folder.display());
     }
 }

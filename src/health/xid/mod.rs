@@ -1,36 +1,36 @@
-//! What an XID means for a GPU: by NVIDIA's catalogue, by the text of the message where that decides, and by what a policy says
-//! otherwise.
+//! Maps an XID to a recovery action, using the policy's overrides, NVIDIA's catalog, or, for some
+//! XIDs, the message text.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use navarch_proto::api::{HealthEvent, HealthEventType};
 use prost_types::Timestamp;
 
-/// Numbers, actions and meanings; with its source.
-const CATALOGUE: &str = include_str!("catalogue.tsv");
+/// Table of XID codes, actions and descriptions. The file cites its source.
+const CATALOG: &str = include_str!("catalogue.tsv");
 
-/// What makes a GPU work again.
+/// The action needed to recover a GPU from an XID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
-    /// It works on.
+    /// No action is needed.
     None,
-    /// It works on with the next program.
+    /// The application must be restarted.
     RestartApp,
-    /// It works after a reset.
+    /// The GPU must be reset.
     ResetGpu,
-    /// It works after a restart of the machine.
+    /// The machine must be rebooted.
     Reboot,
-    /// The machine has to be repaired.
+    /// The machine needs a hardware repair.
     Replace,
-    /// A person has to look.
+    /// An operator must investigate.
     Inspect,
 }
 
-/// What a policy says of single numbers, in the place of the catalogue.
+/// A policy's per-XID actions, which override the catalog.
 pub(super) type XidActions = BTreeMap<u32, Action>;
 
 impl Action {
-    /// Every action by its name.
+    /// Each action with its name in policy files.
     const NAMES: [(&str, Self); 6] = [
         ("none", Self::None),
         ("restart-app", Self::RestartApp),
@@ -40,7 +40,7 @@ impl Action {
         ("inspect", Self::Inspect),
     ];
 
-    /// The names, as policies write them.
+    /// Returns the action names accepted in policy files.
     pub(super) fn names() -> [&'static str; 6] {
         Self::NAMES.map(|(name, _)| name)
     }
@@ -54,15 +54,15 @@ impl Action {
     }
 }
 
-/// An XID of the catalogue.
+/// An entry in the XID catalog.
 struct Entry {
-    /// None: the message says it.
+    /// The recovery action, or `None` if it depends on the message text.
     action: Option<Action>,
     meaning: &'static str,
 }
 
 static ENTRIES: LazyLock<BTreeMap<u32, Entry>> = LazyLock::new(|| {
-    let lines = CATALOGUE.lines().filter(|line| !line.starts_with('#'));
+    let lines = CATALOG.lines().filter(|line| !line.starts_with('#'));
     let entry = |line: &'static str| {
         let mut fields = line.split('\t');
         let code = fields.next()?.parse().ok()?;
@@ -72,8 +72,8 @@ static ENTRIES: LazyLock<BTreeMap<u32, Entry>> = LazyLock::new(|| {
     lines.filter_map(entry).collect()
 });
 
-/// Action and meaning of an event's XID, as rules see them: both empty where it has none. A number that nobody knows has to be
-/// looked at.
+/// Returns the values of `event.xid.action` and `event.xid.meaning`. Both are empty if the event is
+/// not an XID. An unknown XID gets the action `inspect`.
 pub(super) fn of_event(event: &HealthEvent, actions: &XidActions) -> (&'static str, &'static str) {
     if event.event_type() != HealthEventType::Xid {
         return ("", "");
@@ -87,7 +87,8 @@ pub(super) fn of_event(event: &HealthEvent, actions: &XidActions) -> (&'static s
     (action.name(), entry.map_or("", |entry| entry.meaning))
 }
 
-/// What makes the GPU of an event work again: by its XID, or by what the driver and its counters say; empty: nothing is known.
+/// Returns the name of the recovery action for an event, based on its XID or on driver metrics.
+/// Returns an empty string if no action is known.
 pub(super) fn repair(event: &HealthEvent, actions: &XidActions) -> &'static str {
     if event.metrics.contains_key("notice") {
         return Action::Replace.name();
@@ -106,30 +107,32 @@ pub(super) fn repair(event: &HealthEvent, actions: &XidActions) -> &'static str 
     }
 }
 
-/// Orders the names that [`repair`] returns by how much they do. Names that are not repairs come first.
+/// Ranks a name returned by [`repair`] from least to most disruptive. Returns `None`, which sorts
+/// first, for an action that is not a repair.
 pub(super) fn repair_rank(name: &str) -> Option<usize> {
     [Action::ResetGpu, Action::Reboot, Action::Replace].iter().position(|one| one.name() == name)
 }
 
-/// When the cloud takes the machine of an event away; none: it is no notice of that.
+/// Returns the time at which the cloud will reclaim the machine, or `None` if the event is not a
+/// reclaim notice.
 pub(super) fn leaves_at(event: &HealthEvent) -> Option<Timestamp> {
     event.metrics.get("notice")?;
-    let told = event.metrics.get("notice_at").and_then(|text| number(text));
-    told.map(|seconds| Timestamp { seconds: seconds.into(), nanos: 0 }).or(event.timestamp)
+    let notice_at = event.metrics.get("notice_at").and_then(|text| number(text));
+    notice_at.map(|seconds| Timestamp { seconds: seconds.into(), nanos: 0 }).or(event.timestamp)
 }
 
-/// Some agents send figures as floats.
+/// Parses a non-negative integer. Some agents format integers as floats.
 fn number(text: &str) -> Option<u32> {
-    let figure: f64 = text.parse().ok()?;
-    let whole = figure.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&figure);
+    let value: f64 = text.parse().ok()?;
+    let whole = value.fract() == 0.0 && (0.0..=f64::from(u32::MAX)).contains(&value);
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is a whole u32")]
-    whole.then_some(figure as u32)
+    whole.then_some(value as u32)
 }
 
 fn by_message(code: u32, message: &str) -> Action {
     match code {
-        154 => wanted_by_driver(message).unwrap_or(Action::Inspect),
-        // `NETIR_LINK_EVT  Fatal   XC0 i0 Link 01`, or `Nonfatal`: an NVLink of the fifth generation.
+        154 => action_from_driver_message(message).unwrap_or(Action::Inspect),
+        // Fifth-generation NVLink errors state their severity in the message: `NETIR_LINK_EVT  Fatal   XC0 i0 Link 01`, or `Nonfatal`.
         144..=150 if has_word(message, "Fatal") => Action::ResetGpu,
         144..=150 if has_word(message, "Nonfatal") => Action::None,
         _ => Action::Inspect,
@@ -140,21 +143,22 @@ fn has_word(message: &str, word: &str) -> bool {
     message.split(|sign: char| !sign.is_ascii_alphabetic()).any(|part| part == word)
 }
 
-/// `GPU recovery action changed from 0x0 (None) to 0x1 (GPU Reset Required)`.
-fn wanted_by_driver(message: &str) -> Option<Action> {
+/// Parses the new action from an XID 154 message, such as `GPU recovery action changed from 0x0
+/// (None) to 0x1 (GPU Reset Required)`.
+fn action_from_driver_message(message: &str) -> Option<Action> {
     let (_, after) = message.split_once(" to 0x")?;
     let digits = after.split(|sign: char| !sign.is_ascii_hexdigit()).next()?;
     Some(recovery(u32::from_str_radix(digits, 16).ok()?))
 }
 
-/// What the driver wants: NVML's `nvmlDeviceGpuRecoveryAction_t`.
+/// Maps a value of NVML's `nvmlDeviceGpuRecoveryAction_t` to an action.
 fn recovery(number: u32) -> Action {
     match number {
         0 => Action::None,
-        // Reset; drain traffic between GPUs and reset; reset the bus.
+        // These values mean reset, drain peer-to-peer traffic and reset, and reset the bus.
         1 | 4 | 6 => Action::ResetGpu,
         2 | 7 => Action::Reboot,
-        // Traffic between GPUs has to end before the driver can say more.
+        // Peer-to-peer traffic must stop before the driver can recommend another action.
         3 => Action::RestartApp,
         _ => Action::Inspect,
     }
@@ -174,10 +178,9 @@ mod tests {
         of_event(&event, actions).0
     }
 
-    /// Without it a line of the file that is not read would leave an XID without its action.
     #[test]
-    fn every_line_of_the_catalogue_is_read() {
-        let lines = CATALOGUE.lines().filter(|line| !line.starts_with('#'));
+    fn every_xid_catalog_line_parses() {
+        let lines = CATALOG.lines().filter(|line| !line.starts_with('#'));
         let mut last = 0;
         for line in lines.clone() {
             let fields: Vec<_> = line.split('\t').collect();
@@ -185,15 +188,14 @@ mod tests {
             assert!(action == "text" || Action::named(action).is_some(), "{line:?}");
             assert!(!meaning.is_empty(), "{line:?}");
             let code = code.parse().unwrap();
-            assert!(code > last, "in their order, each once: {line:?}");
+            assert!(code > last, "codes must be unique and ascending: {line:?}");
             last = code;
         }
         assert_eq!(ENTRIES.len(), lines.count());
     }
 
-    /// Without it a link that works on would cost a machine, or one that does not would stay in service.
     #[test]
-    fn the_message_decides_where_the_number_does_not() {
+    fn action_of_nvlink_and_recovery_xids_comes_from_the_message() {
         let none = XidActions::new();
         let changed = |to| format!("XID 154: GPU recovery action changed from 0x0 (None) to {to}");
         for (code, message, expected) in [
@@ -215,9 +217,8 @@ mod tests {
         }
     }
 
-    /// Without it a fleet could not judge an XID in its own way.
     #[test]
-    fn a_policy_may_say_otherwise() {
+    fn policy_xid_actions_override_the_catalog() {
         let actions = XidActions::from([(63, Action::ResetGpu), (154, Action::None)]);
         assert_eq!(action("63", "", &actions), "reset-gpu");
         assert_eq!(action("154", "changed from 0x0 (None) to 0x1 (x)", &actions), "none");

@@ -15,58 +15,60 @@ use serde::Deserialize;
 use super::credential_program::CredentialProgram;
 use crate::{Identity, Trust};
 
-/// What every Pod is given. Source: "Accessing the Kubernetes API from a Pod", documentation of Kubernetes.
+/// The service account files mounted in every Pod. Source: "Accessing the Kubernetes API from a
+/// Pod", Kubernetes documentation.
 const POD_FILES: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// A cluster, and by what it lets us in.
+/// A Kubernetes cluster's address and credentials.
 pub struct Access {
-    /// Its url.
+    /// The API server's URL.
     pub server: String,
-    /// Whose certificates are believed, and which one is shown.
+    /// The trusted CAs and the optional client certificate.
     pub trust: Trust,
-    /// By what requests say who makes them.
+    /// The source of the bearer token.
     pub token: Token,
-    /// Where Pods are made, unless the configuration says it.
+    /// The default namespace for Pods.
     pub namespace: String,
 }
 
-/// By what a request says who makes it.
+/// The source of a request's bearer token.
 pub enum Token {
-    /// The certificate does.
+    /// No token is sent, for example because a client certificate is used.
     None,
-    /// It stays the same.
+    /// A static token.
     Fixed(SecretString),
-    /// Another program replaces it, so that it is read for each request.
+    /// A token file, reread for each request because it is rotated externally.
     File(PathBuf),
-    /// A program gets it.
+    /// An exec credential plugin.
     Program(Box<CredentialProgram>),
 }
 
 impl Token {
-    /// The token as it is now, if there is one.
+    /// Returns the current token, if there is one.
     ///
     /// # Errors
     ///
-    /// Why there is none, for people.
+    /// Returns a message if the token file or credential plugin fails.
     pub async fn read(&self, clock: &Clock) -> Result<Option<SecretString>, String> {
         match self {
             Self::None => Ok(None),
             Self::Fixed(token) => Ok(Some(token.clone())),
             Self::File(path) => {
-                let text = fs::read_to_string(path)
-                    .map_err(|error| format!("the token {}: {error}", path.display()))?;
+                let text = fs::read_to_string(path).map_err(|error| {
+                    format!("cannot read token file {}: {error}", path.display())
+                })?;
                 Ok(Some(SecretString::from(text.trim())))
             }
             Self::Program(program) => program
                 .token(clock)
                 .await
                 .map(Some)
-                .map_err(|why| format!("the token of {}: {why}", program.name())),
+                .map_err(|why| format!("credential plugin {} failed: {why}", program.name())),
         }
     }
 }
 
-/// The file of `kubectl`. Source: "kubeconfig (v1)", reference of Kubernetes.
+/// A kubeconfig file. Source: "kubeconfig (v1)", Kubernetes reference.
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 struct KubeConfig {
@@ -124,38 +126,42 @@ struct User {
 }
 
 impl Access {
-    /// The cluster that this replica is a Pod of.
+    /// Loads the in-cluster configuration of the Pod that this replica runs in.
     pub fn of_pod(environment: &Environment) -> Result<Self, String> {
         let variable = |name: &str| environment(name).filter(|text| !text.is_empty());
         let host = variable("KUBERNETES_SERVICE_HOST").ok_or(
-            "it has no kubeconfig, and this replica is not a Pod; set `kubeconfig` to a file that every replica has",
+            "no kubeconfig is set, and this replica is not running in a Pod; set `kubeconfig` to \
+             a file that every replica has",
         )?;
         let port = variable("KUBERNETES_SERVICE_PORT").unwrap_or_else(|| "443".to_owned());
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let folder = Path::new(POD_FILES);
-        let authorities = authorities(&read(&folder.join("ca.crt"))?)?;
+        let ca_roots = ca_roots(&read(&folder.join("ca.crt"))?)?;
         Ok(Self {
             server: format!("https://{host}:{port}"),
-            trust: Trust::Only(authorities),
+            trust: Trust::Only(ca_roots),
             token: Token::File(folder.join("token")),
             namespace: fs::read_to_string(folder.join("namespace")).unwrap_or_default(),
         })
     }
 
-    /// As the file `path` says under `context`; empty: its current one.
+    /// Loads `context` from the kubeconfig at `path`. An empty name selects the current context.
     pub fn of_file(path: &Path, context: &str) -> Result<Self, String> {
         let text =
             read(path).map_err(|why| format!("{why}; every replica needs this kubeconfig"))?;
         let text = String::from_utf8_lossy(&text);
-        // The parser's message may repeat a line, which may be a token.
+        // The parser's error is dropped because it may quote a line that contains a token.
         let config: KubeConfig = serde_saphyr::from_str(&text).map_err(|_| {
-            format!("{} is no kubeconfig; try `kubectl config view`", path.display())
+            format!(
+                "{} is not a valid kubeconfig; check it with `kubectl config view`",
+                path.display()
+            )
         })?;
         let name = if context.is_empty() { &config.current_context } else { context };
         let context = find(config.contexts, "context", name)?;
         let cluster = find(config.clusters, "cluster", &context.cluster)?;
         let user = find(config.users, "user", &context.user)?;
-        // Paths are taken from the file's folder.
+        // Relative paths are resolved against the kubeconfig's directory.
         let folder = path.parent().unwrap_or(Path::new("."));
         let trust = trust(&cluster, &user, folder)?;
         let token = match (user.token, user.token_file, user.exec) {
@@ -174,12 +180,13 @@ impl Access {
     }
 }
 
-/// Whose certificates are believed, and which one is shown.
+/// Builds the TLS configuration from a kubeconfig's cluster and user.
 fn trust(cluster: &Cluster, user: &User, folder: &Path) -> Result<Trust, String> {
     let data = |file: &Option<PathBuf>, data: Option<&str>| match (data, file) {
-        (Some(data), _) => {
-            STANDARD.decode(data).map(Some).map_err(|error| format!("a certificate: {error}"))
-        }
+        (Some(data), _) => STANDARD
+            .decode(data)
+            .map(Some)
+            .map_err(|error| format!("invalid base64 in certificate or key data: {error}")),
         (None, Some(file)) => read(&folder.join(file)).map(Some),
         (None, None) => Ok(None),
     };
@@ -188,16 +195,16 @@ fn trust(cluster: &Cluster, user: &User, folder: &Path) -> Result<Trust, String>
             "insecure-skip-tls-verify is not supported; give the cluster's certificate-authority";
         return Err(message.to_owned());
     }
-    let authority =
+    let ca_pem =
         data(&cluster.certificate_authority, cluster.certificate_authority_data.as_deref())?;
     let certificate = data(&user.client_certificate, user.client_certificate_data.as_deref())?;
     let key = data(&user.client_key, user.client_key_data.as_ref().map(|key| key.expose_secret()))?;
-    match (authority, certificate.zip(key)) {
+    match (ca_pem, certificate.zip(key)) {
         _ if cluster.server.starts_with("http://") => Ok(Trust::Plaintext),
         (None, None) => Ok(Trust::System),
-        (Some(authority), None) => Ok(Trust::Only(authorities(&authority)?)),
-        (Some(authority), Some((certificate, key))) => {
-            Ok(Trust::Mutual(authorities(&authority)?, identity(&certificate, &key)?))
+        (Some(ca_pem), None) => Ok(Trust::Only(ca_roots(&ca_pem)?)),
+        (Some(ca_pem), Some((certificate, key))) => {
+            Ok(Trust::Mutual(ca_roots(&ca_pem)?, identity(&certificate, &key)?))
         }
         (None, Some(_)) => Err("the cluster has no certificate-authority".to_owned()),
     }
@@ -212,20 +219,25 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
     fs::read(path).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn authorities(pem: &[u8]) -> Result<RootCertStore, String> {
+fn ca_roots(pem: &[u8]) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(pem) {
-        let certificate = certificate.map_err(|error| format!("the authority: {error}"))?;
-        roots.add(certificate).map_err(|error| format!("the authority: {error}"))?;
+        let certificate =
+            certificate.map_err(|error| format!("invalid CA certificate: {error}"))?;
+        roots.add(certificate).map_err(|error| format!("invalid CA certificate: {error}"))?;
     }
-    if roots.is_empty() { Err("the authority has no certificate".to_owned()) } else { Ok(roots) }
+    if roots.is_empty() {
+        Err("the CA bundle contains no certificate".to_owned())
+    } else {
+        Ok(roots)
+    }
 }
 
 fn identity(certificate: &[u8], key: &[u8]) -> Result<Identity, String> {
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<_, _>>();
-    let chain = chain.map_err(|error| format!("the client's certificate: {error}"))?;
+    let chain = chain.map_err(|error| format!("invalid client certificate: {error}"))?;
     let key = PrivateKeyDer::from_pem_slice(key);
-    Ok((chain, key.map_err(|error| format!("the client's key: {error}"))?))
+    Ok((chain, key.map_err(|error| format!("invalid client key: {error}"))?))
 }
 
 #[cfg(test)]
@@ -248,9 +260,8 @@ users:
 - {name: program, user: {exec: {apiVersion: v1, command: aws, args: [eks]}}}
 ";
 
-    /// Without it Pods would be made in another cluster, or by nobody.
     #[tokio::test]
-    async fn a_kubeconfig_names_the_cluster_and_the_token() {
+    async fn kubeconfig_context_selects_server_namespace_and_token() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config");
         fs::write(&path, CONFIG).unwrap();
@@ -264,12 +275,15 @@ users:
         assert_eq!(token.unwrap().expose_secret(), "secret");
         let program = Access::of_file(&path, "p").unwrap();
         assert!(matches!(program.token, Token::Program(program) if program.name() == "aws"));
-        for (context, said) in [("b", "create token"), ("x", "no context")] {
+        for (context, expected) in [("b", "create token"), ("x", "no context")] {
             let refused = Access::of_file(&path, context).err().unwrap();
-            assert!(refused.contains(said), "{refused}");
+            assert!(refused.contains(expected), "{refused}");
         }
         fs::write(&path, "token: very-secret").unwrap();
         let refused = Access::of_file(&path, "").err().unwrap();
-        assert!(refused.contains("no kubeconfig") && !refused.contains("very"), "{refused}");
+        assert!(
+            refused.contains("not a valid kubeconfig") && !refused.contains("very"),
+            "{refused}"
+        );
     }
 }

@@ -14,17 +14,18 @@ use tokio::{process::Command, sync::Mutex};
 
 use crate::quote;
 
-/// How long the program may take.
+/// The credential plugin's timeout.
 const LIMIT: Duration = Duration::from_secs(30);
 const ANSWER_LIMIT: usize = 256 * 1024;
-/// A token is replaced so long before it ends, in milliseconds.
-const EARLY_MS: u64 = 60_000;
-/// How long one is used that does not say when it ends, in milliseconds.
-const USUAL_AGE_MS: u64 = 600_000;
-/// The replica's own secrets.
+/// How long before its expiry a token is refreshed, in milliseconds.
+const REFRESH_MARGIN_MS: u64 = 60_000;
+/// How long a token without an expiry time is cached, in milliseconds.
+const DEFAULT_LIFETIME_MS: u64 = 600_000;
+/// The replica's secrets, which are removed from the plugin's environment.
 const WITHHELD: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
 
-/// A program that gets tokens, like `aws eks get-token`. Source: "client-go credential plugins", documentation of Kubernetes.
+/// An exec credential plugin, such as `aws eks get-token`. Source: "client-go credential plugins",
+/// Kubernetes documentation.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CredentialProgram {
@@ -59,7 +60,7 @@ struct Status {
 }
 
 impl CredentialProgram {
-    /// The same, which is looked for from `folder` if its name is a path.
+    /// Resolves the command against `folder` if it is a relative path rather than a bare name.
     pub fn within(mut self, folder: &Path) -> Self {
         if self.command.components().count() > 1 {
             self.command = folder.join(&self.command);
@@ -67,7 +68,7 @@ impl CredentialProgram {
         self
     }
 
-    /// A token that is good for a while.
+    /// Returns the cached token, running the plugin if that is missing or about to expire.
     pub async fn token(&self, clock: &Clock) -> Result<SecretString, String> {
         let mut last = self.last.lock().await;
         let now = clock.wall_ms();
@@ -77,10 +78,13 @@ impl CredentialProgram {
             return Ok(token.clone());
         }
         let status = self.run(clock).await?;
-        let token = status.token.ok_or("it has no token; certificates of programs are not used")?;
+        let token = status
+            .token
+            .ok_or("it returned no token; client certificates from plugins are not supported")?;
         let ends = status.expiration_timestamp.and_then(|at| at.parse::<Timestamp>().ok());
         let ends = ends.map(|at| u64::try_from(at.as_millisecond()).unwrap_or(0));
-        let until = ends.map_or(now + USUAL_AGE_MS, |at| at.saturating_sub(EARLY_MS));
+        let until =
+            ends.map_or(now + DEFAULT_LIFETIME_MS, |at| at.saturating_sub(REFRESH_MARGIN_MS));
         *last = Some((until, token.clone()));
         Ok(token)
     }
@@ -103,16 +107,16 @@ impl CredentialProgram {
         let ended = ended.map_err(|error| format!("it cannot be started: {error}"))?;
         let ended = ended.map_err(|_| format!("it ran longer than {} s", LIMIT.as_secs()))?;
         if !ended.status.success() {
-            return Err(format!("it ended with {}: {}", ended.status, quote(&ended.errors)));
+            return Err(format!("it exited with {}: {}", ended.status, quote(&ended.errors)));
         }
-        // What it said is not repeated: it may be the token.
+        // The output is left out of the error because it may contain the token.
         let credential: Option<Credential> = serde_json::from_slice(&ended.output).ok();
         credential
             .and_then(|credential| credential.status)
-            .ok_or_else(|| "its answer is no ExecCredential".to_owned())
+            .ok_or_else(|| "its output is not an ExecCredential".to_owned())
     }
 
-    /// What it is called by.
+    /// Returns the plugin's command.
     pub fn name(&self) -> String {
         self.command.display().to_string()
     }
@@ -126,9 +130,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it clusters whose tokens last an hour could not be used, or the program run for each request.
     #[tokio::test]
-    async fn a_program_gets_the_token() {
+    async fn credential_plugin_runs_once_and_its_token_is_cached() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("login");
         let script = r#"#!/bin/sh

@@ -1,4 +1,4 @@
-//! Which cluster of Kubernetes is called, and by what it lets us in.
+//! A Kubernetes cluster's address and credentials.
 
 mod access;
 mod credential_program;

@@ -15,13 +15,15 @@ use crate::{
     timestamp,
 };
 
-/// Where instances ask about themselves, and for their role's key. Source: "Use the Instance Metadata Service", EC2 user guide.
+/// URL of the instance metadata service, which provides the instance role's credentials. Source:
+/// "Use the Instance Metadata Service", EC2 user guide.
 const METADATA: &str = "http://169.254.169.254";
 
-/// How long a key is used that was read: files change, and keys of roles are replaced well before they end.
-const KEPT: Duration = Duration::from_secs(60);
+/// How long a loaded access key is cached. Credential files can change, and role keys are rotated
+/// well before they expire.
+const CACHE_TTL: Duration = Duration::from_secs(60);
 
-/// Where the access key comes from.
+/// Loads and caches the AWS access key.
 pub(super) struct Credentials {
     source: Source,
     last: Mutex<Option<(Instant, AccessKey)>>,
@@ -29,23 +31,23 @@ pub(super) struct Credentials {
 
 enum Source {
     Environment(AccessKey),
-    /// A file of profiles, as the AWS CLI has it.
+    /// A shared credentials file in the AWS CLI's format.
     File {
         path: PathBuf,
         profile: String,
     },
-    /// The role of the machine that this replica runs on.
+    /// The IAM role of the instance that this replica runs on.
     Role {
         metadata: Url,
     },
 }
 
 impl Credentials {
-    /// As the configuration says: `credentials: instance` asks the metadata service, and nothing else does.
+    /// Selects the credential source. The metadata service is used only with
+    /// `credentials: instance`.
     ///
     /// # Errors
-    ///
-    /// There is none, with the remedy.
+    /// Fails if no credentials are found. The message explains how to provide them.
     pub(super) fn find(
         options: CloudOptions<'_>,
         environment: &Environment,
@@ -66,15 +68,16 @@ impl Credentials {
             let profile = profile.or_else(|| read("AWS_PROFILE"));
             let profile = profile.unwrap_or_else(|| "default".to_owned());
             let path = path.ok_or(
-                "this replica's environment has no AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and there is no file of \
-                 credentials; set them and restart the replica, or set `credentials: instance` to use the role of its machine",
+                "this replica's environment has no AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, \
+                 and there is no credentials file; set them and restart the replica, or set \
+                 `credentials: instance` to use the instance role",
             )?;
             Source::File { path, profile }
         };
         Ok(Self { source, last: Mutex::default() })
     }
 
-    /// The key to sign with now.
+    /// Returns the current access key, reloading it if the cached one is stale.
     pub(super) async fn key(&self, api: &CloudApi) -> Result<AccessKey, ProviderError> {
         if let Source::Environment(key) = &self.source {
             return Ok(key.clone());
@@ -82,7 +85,7 @@ impl Credentials {
         let mut last = self.last.lock().await;
         let now = api.clock.now();
         if let Some((at, key)) = &*last
-            && now.since(*at) < KEPT
+            && now.since(*at) < CACHE_TTL
         {
             return Ok(key.clone());
         }
@@ -95,14 +98,15 @@ impl Credentials {
                     ProviderError::Unauthorized(format!("{}: {error}", path.display()))
                 })?
             }
-            Source::Role { metadata } => of_role(api, metadata).await?,
+            Source::Role { metadata } => from_instance_role(api, metadata).await?,
         };
         *last = Some((now, key.clone()));
         Ok(key)
     }
 }
 
-/// A profile of a file in the form of the AWS CLI: sections in brackets, `name = value`, comments after `#` or `;`.
+/// Parses one profile of an AWS CLI credentials file, which has sections in brackets,
+/// `name = value` lines, and comments after `#` or `;`.
 fn from_profile(text: &str, profile: &str) -> Result<AccessKey, String> {
     let mut is_in = false;
     let (mut id, mut secret, mut session) = (None, None, None);
@@ -121,7 +125,8 @@ fn from_profile(text: &str, profile: &str) -> Result<AccessKey, String> {
     }
     let (Some(id), Some(secret)) = (id, secret) else {
         return Err(format!(
-            "profile [{profile}] has no aws_access_key_id and aws_secret_access_key; AWS_PROFILE names another one"
+            "profile [{profile}] has no aws_access_key_id and aws_secret_access_key; set \
+             AWS_PROFILE to use another profile"
         ));
     };
     Ok(AccessKey { id, secret: secret.into(), session: session.map(SecretString::from) })
@@ -137,34 +142,39 @@ struct RoleKey {
     expiration: Option<u64>,
 }
 
-/// The key of the machine's role, by version 2 of the metadata service.
-async fn of_role(api: &CloudApi, metadata: &Url) -> Result<AccessKey, ProviderError> {
+/// Fetches the instance role's credentials with IMDSv2.
+async fn from_instance_role(api: &CloudApi, metadata: &Url) -> Result<AccessKey, ProviderError> {
     const ROLES: &str = "latest/meta-data/iam/security-credentials/";
     let below = |path: &str| metadata.join(path).unwrap_or_else(|_| metadata.clone());
-    let ask = async |request| -> Result<String, ProviderError> {
-        let reply = api.ask(request, Kind::Read).await?;
+    let send = async |request| -> Result<String, ProviderError> {
+        let reply = api.send(request, Kind::Read).await?;
         match reply.status.is_success() {
             true => Ok(String::from_utf8_lossy(&reply.body).trim().to_owned()),
             false => Err(ProviderError::Unauthorized(format!(
-                "the metadata service gives this machine no role's key ({}): {}; attach an instance profile",
+                "the metadata service returned no role credentials for this machine ({}): {}; \
+                 attach an instance profile",
                 reply.status,
                 quote(&reply.body)
             ))),
         }
     };
     let token = api.request_to(Method::PUT, below("latest/api/token"));
-    let token = ask(token.header("x-aws-ec2-metadata-token-ttl-seconds", 300)).await?;
+    let token = send(token.header("x-aws-ec2-metadata-token-ttl-seconds", 300)).await?;
     let get = |path: &str| {
         api.request_to(Method::GET, below(path)).header("x-aws-ec2-metadata-token", &token)
     };
-    let role = ask(get(ROLES)).await?;
+    let role = send(get(ROLES)).await?;
     let role = role.lines().next().unwrap_or_default();
-    let key = ask(get(&format!("{ROLES}{role}"))).await?;
+    let key = send(get(&format!("{ROLES}{role}"))).await?;
     let key: RoleKey = serde_json::from_str(&key).map_err(|error| {
-        ProviderError::Unauthorized(format!("the metadata service's key of role {role}: {error}"))
+        ProviderError::Unauthorized(format!(
+            "cannot parse the metadata service's credentials for role {role}: {error}"
+        ))
     })?;
     if key.expiration.is_some_and(|at| at <= api.clock.wall_ms()) {
-        return Err(ProviderError::Unauthorized(format!("the key of role {role} has ended")));
+        return Err(ProviderError::Unauthorized(format!(
+            "the credentials for role {role} have expired"
+        )));
     }
     let (id, secret) = (key.access_key_id, key.secret_access_key.into());
     Ok(AccessKey { id, secret, session: Some(key.token.into()) })
@@ -176,9 +186,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a file as editors save it would be taken for one without a key.
     #[test]
-    fn profiles_are_read_as_people_write_them() {
+    fn credentials_file_may_have_bom_crlf_and_irregular_spacing() {
         let text = "\u{feff}# mine\r\n[default]\r\naws_access_key_id=A\r\naws_secret_access_key = s=1\r\n\r\n[ gpu ]\r\n\
                     AWS_ACCESS_KEY_ID = B\r\naws_secret_access_key = t\r\naws_session_token = u\r\n";
         let default = from_profile(text, "default").unwrap();

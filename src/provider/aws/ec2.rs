@@ -5,7 +5,7 @@ use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, Url};
 use serde::de::DeserializeOwned;
 
-use super::{conclude::refused, credentials::Credentials, signature::Signed};
+use super::{credentials::Credentials, errors::refused, signature::Signed};
 use crate::{
     ProviderError,
     call_kind::{Kind, quote},
@@ -16,22 +16,22 @@ use crate::{
 const VERSION: &str = "2016-11-15";
 const FORM: &str = "application/x-www-form-urlencoded; charset=utf-8";
 
-/// Parameters of a call, beside `Action` and `Version`.
+/// The query parameters of an EC2 call, other than `Action` and `Version`.
 pub(super) type Parameters = Vec<(String, String)>;
 
-/// What a call is for.
+/// Whether an EC2 call reads or modifies resources.
 #[derive(Clone, Copy)]
 pub(super) enum Purpose {
     Read,
-    /// It changes something, on behalf of a leader's session.
+    /// The call modifies resources on behalf of a leader session.
     Change {
         session: u64,
     },
 }
 
-/// EC2 in the regions of a provider.
+/// An EC2 API client for all of a provider's regions.
 pub(super) struct Ec2 {
-    /// By region.
+    /// The API endpoint of each region.
     apis: BTreeMap<String, CloudApi>,
     credentials: Credentials,
 }
@@ -88,21 +88,20 @@ impl Ec2 {
         };
         let headers = signed.headers(&key).map_err(|_| {
             ProviderError::Unauthorized(
-                "the access key has characters that a header cannot hold; check it for line breaks"
+                "the access key contains characters that are invalid in an HTTP header; check it \
+                 for line breaks"
                     .to_owned(),
             )
         })?;
         let request = api.request_to(Method::POST, url).headers(headers).body(body);
-        let reply = api.ask(api.signed_off(request, session), kind).await?;
+        let reply = api.send(api.with_session(request, session), kind).await?;
         if !reply.status.is_success() {
             return Err(refused(kind, &reply, api.clock.wall_ms()));
         }
         let text = String::from_utf8_lossy(&reply.body);
         quick_xml::de::from_str(&text).map_err(|error| {
             let body = quote(&reply.body);
-            kind.unsettled(format!(
-                "{action} was answered with XML that is not EC2's ({error}): {body}"
-            ))
+            kind.unsettled(format!("{action} returned unexpected XML ({error}): {body}"))
         })
     }
 }

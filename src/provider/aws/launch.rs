@@ -5,20 +5,21 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use super::ec2::Parameters;
 use crate::{OrderTerms, ProviderError, cloud::CloudOptions};
 
-/// The image where the configuration names none: the newest with NVIDIA's driver, by a parameter that AWS keeps. Source: "Finding the
-/// ID of a DLAMI", guide of the Deep Learning AMIs.
+/// The default AMI: the latest Deep Learning base image with NVIDIA's driver, resolved through a
+/// public SSM parameter. Source: "Finding the ID of a DLAMI", Deep Learning AMIs guide.
 const IMAGE: &str = "resolve:ssm:/aws/service/deeplearning/ami/x86_64/base-oss-nvidia-driver-gpu-ubuntu-22.04/latest/ami-id";
 
-/// Bytes of user data before they are encoded. Source: "Run commands when you launch an EC2 instance", EC2 user guide.
+/// Maximum size of user data in bytes, before Base64 encoding. Source: "Run commands when you
+/// launch an EC2 instance", EC2 user guide.
 const USER_DATA_LIMIT: usize = 16 * 1_024;
 
-/// What the provider's configuration says of every machine.
+/// The provider's settings that apply to every EC2 launch.
 pub(super) struct LaunchOptions {
     image: String,
-    /// By region: an image is of one.
+    /// AMI IDs by region, because an AMI belongs to one region.
     images: BTreeMap<String, String>,
     disk_gb: String,
-    /// By zone.
+    /// Subnet IDs by zone.
     subnets: BTreeMap<String, String>,
     security_groups: Vec<String>,
     instance_profile: String,
@@ -36,11 +37,10 @@ impl LaunchOptions {
         }
     }
 
-    /// The parameters of `RunInstances` for an order.
+    /// Returns the `RunInstances` parameters for a launch request.
     ///
     /// # Errors
-    ///
-    /// The order asks for what EC2 does not have.
+    /// Fails if the user data is too large, the market is unsupported, or the zone has no subnet.
     pub(super) fn parameters(
         &self,
         (instance_id, region): (&str, &str),
@@ -62,7 +62,7 @@ impl LaunchOptions {
         if order.user_data.len() > USER_DATA_LIMIT {
             let bytes = order.user_data.len();
             return invalid(format!(
-                "the user data has {bytes} bytes, and EC2 takes {USER_DATA_LIMIT}"
+                "the user data has {bytes} bytes, but EC2 allows at most {USER_DATA_LIMIT}"
             ));
         }
         parameters.put("UserData", &STANDARD.encode(&order.user_data));
@@ -77,7 +77,8 @@ impl LaunchOptions {
         Ok(parameters.0)
     }
 
-    /// The disk's size needs the name that the image gives its disk.
+    /// Returns the parameters that set the root volume's size. `root_device` must be the AMI's root
+    /// device name.
     pub(super) fn disk(&self, root_device: &str) -> Parameters {
         let mut parameters = Form::default();
         parameters.put("BlockDeviceMapping.1.DeviceName", root_device);
@@ -87,12 +88,12 @@ impl LaunchOptions {
         parameters.0
     }
 
-    /// Whether the disk is to have another size than the image's.
+    /// Returns whether the configuration overrides the AMI's root volume size.
     pub(super) fn has_disk(&self) -> bool {
         !self.disk_gb.is_empty()
     }
 
-    /// The subnet of a zone; of a single one, whatever the zone.
+    /// Returns the subnet for a zone. Without a zone, returns the first configured subnet.
     fn subnet(&self, zone: &str) -> Result<&str, ProviderError> {
         match (self.subnets.get(zone), self.subnets.len()) {
             (Some(subnet), _) => Ok(subnet),
@@ -101,13 +102,13 @@ impl LaunchOptions {
                 Ok(self.subnets.values().next().map_or("", String::as_str))
             }
             (None, _) => Err(ProviderError::Invalid(format!(
-                "the provider's subnets have none in zone {zone:?}; add it there"
+                "no subnet is configured for zone {zone:?}; add one to the provider's subnets"
             ))),
         }
     }
 }
 
-/// Parameters that have a value.
+/// Builds a parameter list, skipping empty values.
 #[derive(Default)]
 struct Form(Parameters);
 
@@ -122,7 +123,7 @@ impl Form {
         const MARKET: &str = "InstanceMarketOptions.MarketType";
         match terms.market.as_str() {
             "" | "on-demand" | "reserved" => {}
-            // What is reclaimed ends, and does not wait stopped for better times.
+            // An interrupted spot instance must terminate instead of stopping and resuming later.
             "spot" => {
                 self.put(MARKET, "spot");
                 let interrupted = "InstanceMarketOptions.SpotOptions.InstanceInterruptionBehavior";
@@ -146,15 +147,15 @@ impl Form {
         Ok(())
     }
 
-    /// The machine and its disks bear the labels.
+    /// Adds the launch request's labels as tags on the instance and its volumes.
     fn tags(&mut self, order: &crate::OrderSpec) {
-        for (place, resource) in [(1, "instance"), (2, "volume")] {
-            self.put(&format!("TagSpecification.{place}.ResourceType"), resource);
+        for (position, resource) in [(1, "instance"), (2, "volume")] {
+            self.put(&format!("TagSpecification.{position}.ResourceType"), resource);
             let name = [("Name", order.name.as_str())];
             let labels = order.labels.iter().map(|(key, value)| (key.as_str(), value.as_str()));
             let named = name.into_iter().filter(|_| !order.labels.contains_key("Name"));
             for (number, (key, value)) in (1..).zip(named.chain(labels)) {
-                let tag = format!("TagSpecification.{place}.Tag.{number}");
+                let tag = format!("TagSpecification.{position}.Tag.{number}");
                 self.put(&format!("{tag}.Key"), key);
                 self.0.push((format!("{tag}.Value"), value.to_owned()));
             }
@@ -187,9 +188,8 @@ mod tests {
         OrderTerms { spec, ..OrderTerms::default() }
     }
 
-    /// Without it a machine would be bought in the wrong network, without tags by which it is found, or at another price.
     #[test]
-    fn an_order_has_every_parameter() {
+    fn run_instances_parameters_include_network_tags_and_market() {
         let options = options(&[
             ("subnets.us-east-1a", "subnet-a"),
             ("subnets.us-east-1b", "subnet-b"),
@@ -215,9 +215,8 @@ mod tests {
         assert!(!parameters.contains_key("KeyName"));
     }
 
-    /// Without it EC2 would refuse the order in words that do not name the configuration.
     #[test]
-    fn what_ec2_does_not_have_is_said() {
+    fn unsupported_ec2_launch_settings_fail_with_a_specific_error() {
         let options = options(&[("subnets.us-east-1a", "subnet-a")]);
         let refused = |terms: &OrderTerms| {
             options.parameters(("i-1", "us-east-1"), terms).unwrap_err().to_string()

@@ -1,20 +1,20 @@
-//! Amazon EC2 (provider `type: aws`), by its Query API of version 2016-11-15:
+//! The Amazon EC2 provider (`type: aws`). It uses version 2016-11-15 of the Query API:
 //! <https://docs.aws.amazon.com/AWSEC2/latest/APIReference/>.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | `provider.rs` | the questions |
-//! | `ec2.rs` | one call: signed, answered or refused |
-//! | `launch.rs` | from an order to the parameters of `RunInstances` |
-//! | `tags.rs` | tags for a machine that is adopted |
-//! | `wire.rs` | answers |
-//! | `conclude.rs` | from its errors to ours |
-//! | `credentials.rs` | the access key: of the environment, a file, or the machine's role |
+//! | `provider.rs` | The provider implementation |
+//! | `ec2.rs` | Signs and sends one API call |
+//! | `launch.rs` | Converts a launch request to `RunInstances` parameters |
+//! | `tags.rs` | Tags an adopted machine |
+//! | `wire.rs` | Response types |
+//! | `errors.rs` | Maps EC2 errors to provider errors |
+//! | `credentials.rs` | Loads the access key from the environment, a file or the instance role |
 //! | `signature.rs` | Signature Version 4 |
 
-mod conclude;
 mod credentials;
 mod ec2;
+mod errors;
 mod launch;
 mod provider;
 mod signature;

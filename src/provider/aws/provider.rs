@@ -9,46 +9,47 @@ use navarch_host::Clock;
 use navarch_proto::fleet::ProviderSpec;
 
 use super::{
-    conclude::{ENDED, MISMATCH, UNKNOWN_MACHINE},
     credentials::Credentials,
     ec2::{Ec2, Parameters, Purpose},
+    errors::{ENDED, MISMATCH, UNKNOWN_MACHINE},
     launch::LaunchOptions,
     wire::{Changed, Done, Reservation, Reservations, Types},
 };
 use crate::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, OrderTerms, Provider,
     ProviderError, Restart, Termination,
-    cloud::{CloudOptions, LISTING_LAG, Unseen, is_older, merged},
+    cloud::{CloudOptions, LISTING_LAG, NotFoundTracker, is_older, merged},
     labels,
     registry::Environment,
 };
 
-/// Two launches a second, and five at once ("Request throttling for the Amazon EC2 API"); one less, as calls arrive unevenly.
+/// EC2's launch rate limit is two per second with a burst of five ("Request throttling for the
+/// Amazon EC2 API"). The burst is reduced by one because calls arrive unevenly.
 const LAUNCHES: CallRate = CallRate { at_once: 4, interval: Duration::from_millis(500) };
 
-/// An order is remembered for a day after its machine's end at least, so that none is sent again that is nearly as old. Source:
-/// "Ensuring idempotency in Amazon EC2 API requests".
-const OLDEST_ORDER: Duration = Duration::from_secs(20 * 3_600);
+/// Maximum age of a launch request that may be resent. EC2 keeps a client token for at least a day
+/// after its instance terminates. Source: "Ensuring idempotency in Amazon EC2 API requests".
+const MAX_REQUEST_AGE: Duration = Duration::from_secs(20 * 3_600);
 
-/// How long a new machine may not be seen. Source: "Eventual consistency in the Amazon EC2 API".
-const UNSEEN_FOR: Duration = Duration::from_secs(300);
+/// How long a new instance may be invisible ("Eventual consistency in the Amazon EC2 API").
+const NOT_FOUND_GRACE: Duration = Duration::from_secs(300);
 
-/// Machines and types in one page: the most that EC2 gives.
+/// Page sizes for listing instances and instance types. Both are EC2's maximum.
 const PAGE: &str = "1000";
 const TYPES_PAGE: &str = "100";
-/// A listing of more pages is taken for one that never ends.
+/// Maximum number of pages per listing, as a guard against endless pagination.
 const PAGE_LIMIT: usize = 10_000;
 
-/// An account at AWS, in some regions.
+/// The provider for one AWS account in a set of regions.
 pub(crate) struct AwsProvider {
     ec2: Ec2,
     clock: Clock,
     launch: LaunchOptions,
     prices: BTreeMap<String, f64>,
-    unseen: Unseen,
-    /// Where machines are, by their ids.
-    homes: Mutex<HashMap<String, String>>,
-    /// Names that images give their disks.
+    not_found: NotFoundTracker,
+    /// Cache of each machine's region, by machine ID.
+    locations: Mutex<HashMap<String, String>>,
+    /// Cache of each AMI's root device name.
     root_devices: Mutex<HashMap<String, String>>,
 }
 
@@ -78,13 +79,13 @@ impl AwsProvider {
             clock: clock.clone(),
             launch: LaunchOptions::new(options),
             prices: options.prices(),
-            unseen: Unseen::new(UNSEEN_FOR),
-            homes: Mutex::default(),
+            not_found: NotFoundTracker::new(NOT_FOUND_GRACE),
+            locations: Mutex::default(),
             root_devices: Mutex::default(),
         })
     }
 
-    /// The region of an order: the one that it names, that of its zone, or the only one there is.
+    /// Returns a launch's region: the requested one, that of its zone, or the only one configured.
     fn region<'a>(&'a self, terms: &'a OrderTerms) -> Result<&'a str, ProviderError> {
         let order = &terms.spec;
         let named = if order.region.is_empty() {
@@ -97,11 +98,13 @@ impl AwsProvider {
         let found = if named.is_empty() { only } else { regions.find(|one| *one == named) };
         found.ok_or_else(|| {
             let known = self.ec2.regions().collect::<Vec<_>>().join(", ");
-            ProviderError::Invalid(format!("region {named:?} is none of the provider's: {known}"))
+            ProviderError::Invalid(format!(
+                "region {named:?} is not one of the provider's regions: {known}"
+            ))
         })
     }
 
-    /// Machines that fit a filter, in one region.
+    /// Returns all machines in one region that match a filter.
     async fn describe(
         &self,
         region: &str,
@@ -121,11 +124,11 @@ impl AwsProvider {
             machines.extend(instances.map(|one| one.into_machine(region, &self.prices)));
             next = answer.next_token;
             if next.is_empty() {
-                self.note_homes(&machines);
+                self.cache_regions(&machines);
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered(format!("the listing of {region} does not end")))
+        Err(ProviderError::Unanswered(format!("the listing of {region} has too many pages")))
     }
 
     async fn tagged(
@@ -141,25 +144,25 @@ impl AwsProvider {
         self.describe(region, filter.map(|(name, value)| (name.to_owned(), value)).into()).await
     }
 
-    fn note_homes(&self, machines: &[Machine]) {
-        let mut homes = self.homes.lock().unwrap_or_else(PoisonError::into_inner);
-        homes.extend(machines.iter().map(|one| (one.id.clone(), one.region.clone())));
+    fn cache_regions(&self, machines: &[Machine]) {
+        let mut locations = self.locations.lock().unwrap_or_else(PoisonError::into_inner);
+        locations.extend(machines.iter().map(|one| (one.id.clone(), one.region.clone())));
         for machine in machines {
-            self.unseen.seen(&machine.id);
+            self.not_found.seen(&machine.id);
         }
     }
 
-    /// Where a machine may be: where it was seen, else everywhere.
-    fn places(&self, id: &str) -> Vec<String> {
-        let homes = self.homes.lock().unwrap_or_else(PoisonError::into_inner);
-        match homes.get(id) {
+    /// Returns the regions to search for a machine: its cached region, or else all regions.
+    fn regions_of(&self, id: &str) -> Vec<String> {
+        let locations = self.locations.lock().unwrap_or_else(PoisonError::into_inner);
+        match locations.get(id) {
             Some(region) => vec![region.clone()],
             None => self.ec2.regions().map(ToOwned::to_owned).collect(),
         }
     }
 
-    /// What an order bought that cannot be sent again.
-    async fn bought(
+    /// Finds, by its tag, the machine of a launch request that cannot be resent.
+    async fn find_launched(
         &self,
         order: &Order,
         region: &str,
@@ -168,11 +171,11 @@ impl AwsProvider {
         let found = self.tagged(region, (labels::INSTANCE, &order.instance_id)).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.into_iter().next().ok_or_else(|| {
-            ProviderError::Ambiguous(format!("{why}, and no machine bears its tag yet"))
+            ProviderError::Ambiguous(format!("{why}, and no machine has its tag yet"))
         })
     }
 
-    /// Adds the size of the disk, for which the image has to be asked once.
+    /// Adds the root volume parameters if a disk size is configured.
     async fn add_disk(
         &self,
         region: &str,
@@ -198,7 +201,7 @@ impl AwsProvider {
     }
 
     async fn root_device(&self, region: &str, image: &str) -> Result<String, ProviderError> {
-        // Images that a parameter names are Ubuntu's or Amazon's, and the former have this one.
+        // An AMI named by an SSM parameter is assumed to use Ubuntu's root device name.
         const USUAL: &str = "/dev/sda1";
         if !image.starts_with("ami-") {
             return Ok(USUAL.to_owned());
@@ -208,7 +211,7 @@ impl AwsProvider {
             self.ec2.call(region, "DescribeImages", &wanted, Purpose::Read).await.map_err(
                 |error| {
                     match error {
-                        // Nothing was ordered yet.
+                        // The launch request has not been sent yet, so this failure had no effect.
                         ProviderError::Unanswered(message) => ProviderError::Unreachable(message),
                         other => other,
                     }
@@ -219,7 +222,7 @@ impl AwsProvider {
     }
 }
 
-fn says(error: &ProviderError, codes: &[&str]) -> bool {
+fn has_code(error: &ProviderError, codes: &[&str]) -> bool {
     let (ProviderError::Invalid(message) | ProviderError::Unanswered(message)) = error else {
         return false;
     };
@@ -232,26 +235,26 @@ impl Provider for AwsProvider {
         let change = Purpose::Change { session };
         let terms = OrderTerms::of(order)?;
         let region = self.region(&terms)?;
-        if is_older(&order.instance_id, OLDEST_ORDER, &self.clock) {
-            return self.bought(order, region, "the order is too old to be sent again").await;
+        if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.clock) {
+            return self.find_launched(order, region, "the request is too old to resend").await;
         }
         let mut parameters = self.launch.parameters((&order.instance_id, region), &terms)?;
         self.add_disk(region, &mut parameters).await?;
         let answer = self.ec2.call(region, "RunInstances", &parameters, change).await;
         let answer: Reservation = match answer {
-            Err(error) if says(&error, &[MISMATCH, ENDED]) => {
-                // Its bytes changed since, as with another image, or its machine is gone again.
-                return self.bought(order, region, "the order was carried out before").await;
+            Err(error) if has_code(&error, &[MISMATCH, ENDED]) => {
+                // The request changed (for example, a new AMI), or its instance has terminated.
+                return self.find_launched(order, region, "the request already succeeded").await;
             }
             answer => answer?,
         };
         let Some(instance) = answer.instances_set.items.into_iter().next() else {
             return Err(ProviderError::Ambiguous(
-                "the launch was accepted without a machine".to_owned(),
+                "the launch was accepted, but no machine was returned".to_owned(),
             ));
         };
         let machine = instance.into_machine(region, &self.prices);
-        self.note_homes(std::slice::from_ref(&machine));
+        self.cache_regions(std::slice::from_ref(&machine));
         Ok(Machine { idempotency_key: order.instance_id.clone(), ..machine })
     }
 
@@ -264,7 +267,7 @@ impl Provider for AwsProvider {
     }
 
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
-        for region in self.places(provider_ref) {
+        for region in self.regions_of(provider_ref) {
             let wanted = vec![("InstanceId.1".to_owned(), provider_ref.to_owned())];
             match self.describe(&region, wanted).await {
                 Ok(machines) => {
@@ -272,11 +275,11 @@ impl Provider for AwsProvider {
                         return Ok(Some(machine));
                     }
                 }
-                Err(error) if says(&error, &UNKNOWN_MACHINE) => {}
+                Err(error) if has_code(&error, &UNKNOWN_MACHINE) => {}
                 Err(error) => return Err(error),
             }
         }
-        self.unseen.note(provider_ref, &self.clock)?;
+        self.not_found.note(provider_ref, &self.clock)?;
         Ok(None)
     }
 
@@ -296,7 +299,7 @@ impl Provider for AwsProvider {
     ) -> Result<Termination, ProviderError> {
         let change = Purpose::Change { session };
         let wanted = vec![("InstanceId.1".to_owned(), provider_ref.to_owned())];
-        for region in self.places(provider_ref) {
+        for region in self.regions_of(provider_ref) {
             match self.ec2.call(&region, "TerminateInstances", &wanted, change).await {
                 Ok(Changed { instances_set }) => {
                     let ended = |state| state == MachineState::Terminated;
@@ -308,11 +311,11 @@ impl Provider for AwsProvider {
                         Termination::Accepted
                     });
                 }
-                Err(error) if says(&error, &UNKNOWN_MACHINE) => {}
+                Err(error) if has_code(&error, &UNKNOWN_MACHINE) => {}
                 Err(error) => return Err(error),
             }
         }
-        self.unseen
+        self.not_found
             .note(provider_ref, &self.clock)
             .map_err(|error| ProviderError::Ambiguous(error.to_string()))?;
         Ok(Termination::NeverExisted)
@@ -320,15 +323,15 @@ impl Provider for AwsProvider {
 
     async fn restart(&self, provider_ref: &str, session: u64) -> Result<Restart, ProviderError> {
         let change = Purpose::Change { session };
-        // EC2 may take the order for a machine that is gone, and a person would wait for it.
+        // Check the state first, because EC2 may accept a reboot of a terminated instance.
         if !self.get(provider_ref).await?.is_some_and(|machine| machine.state.is_live()) {
             return Ok(Restart::NeverExisted);
         }
         let wanted = vec![("InstanceId.1".to_owned(), provider_ref.to_owned())];
-        for region in self.places(provider_ref) {
+        for region in self.regions_of(provider_ref) {
             match self.ec2.call(&region, "RebootInstances", &wanted, change).await {
                 Ok(Done {}) => return Ok(Restart::Begun),
-                Err(error) if says(&error, &UNKNOWN_MACHINE) => {}
+                Err(error) if has_code(&error, &UNKNOWN_MACHINE) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -346,10 +349,10 @@ impl Provider for AwsProvider {
         parameters.push(("DryRun".to_owned(), "true".to_owned()));
         let change = Purpose::Change { session: 0 };
         match self.ec2.call::<Done>(&region, "RunInstances", &parameters, change).await {
-            // Its way to say yes.
-            Err(error) if says(&error, &["DryRunOperation"]) => Some(Ok(())),
+            // EC2 reports a successful dry run as this error.
+            Err(error) if has_code(&error, &["DryRunOperation"]) => Some(Ok(())),
             Err(error) => Some(Err(error)),
-            Ok(_) => Some(Err(ProviderError::Unanswered("it does not know DryRun".to_owned()))),
+            Ok(_) => Some(Err(ProviderError::Unanswered("DryRun is unsupported".to_owned()))),
         }
     }
 
@@ -358,7 +361,7 @@ impl Provider for AwsProvider {
         provider_ref: &str,
         labels: &BTreeMap<String, String>,
     ) -> Result<(), ProviderError> {
-        let region = match self.places(provider_ref).as_slice() {
+        let region = match self.regions_of(provider_ref).as_slice() {
             [only] => only.clone(),
             _ => self.get(provider_ref).await?.map(|machine| machine.region).unwrap_or_default(),
         };

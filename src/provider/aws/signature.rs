@@ -10,16 +10,16 @@ use reqwest::{
 use ring::{digest, hmac};
 use secrecy::{ExposeSecret as _, SecretString};
 
-/// The key that calls are signed with.
+/// An AWS access key for signing requests.
 #[derive(Clone, Debug)]
 pub(super) struct AccessKey {
     pub(super) id: String,
     pub(super) secret: SecretString,
-    /// Of keys that end.
+    /// The session token, for temporary credentials.
     pub(super) session: Option<SecretString>,
 }
 
-/// What is signed: a POST of `body` to `url`.
+/// The request to sign: a POST of `body` to `url`.
 pub(super) struct Signed<'a> {
     pub(super) url: &'a Url,
     pub(super) content_type: &'a str,
@@ -30,11 +30,10 @@ pub(super) struct Signed<'a> {
 }
 
 impl Signed<'_> {
-    /// The headers that the request needs.
+    /// Returns the request's headers, including the signature.
     ///
     /// # Errors
-    ///
-    /// The key has characters that a header cannot hold.
+    /// Fails if the key contains characters that are invalid in an HTTP header.
     pub(super) fn headers(&self, key: &AccessKey) -> Result<HeaderMap, InvalidHeaderValue> {
         let at = Timestamp::from_millisecond(i64::try_from(self.at_ms).unwrap_or(0));
         let time = at.unwrap_or_default().strftime("%Y%m%dT%H%M%SZ").to_string();
@@ -66,7 +65,7 @@ impl Signed<'_> {
             hex(&signature)
         );
         let mut headers = HeaderMap::new();
-        // The client sets the host itself, to the same.
+        // The HTTP client sets the same `host` header itself.
         let sent = signed.into_iter().filter(|(name, _)| *name != "host");
         for (name, value) in sent.chain([("authorization", authorization)]) {
             let mut value = HeaderValue::from_str(&value)?;
@@ -85,7 +84,8 @@ impl Signed<'_> {
     }
 }
 
-/// Whether a call was signed with `secret`, whatever the access key's id: for a cloud to try things on.
+/// Returns whether a request was signed with `secret`, regardless of the access key ID. The fake
+/// cloud uses this to verify requests.
 pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool {
     let text =
         |name: &str| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -94,7 +94,7 @@ pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool
     let credential = credential.and_then(|rest| rest.split(',').next()).unwrap_or_default();
     let mut parts = credential.split('/');
     let (id, _, region, service) = (parts.next(), parts.next(), parts.next(), parts.next());
-    // The basic form of ISO 8601.
+    // The header uses the basic format of ISO 8601.
     let at: Option<Timestamp> = text("x-amz-date").parse().ok();
     let Some(at) = at.and_then(|at| u64::try_from(at.as_millisecond()).ok()) else {
         return false;
@@ -130,9 +130,9 @@ fn hex(bytes: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// Without it every call would be refused. The signature was computed with botocore 1.43.
+    /// The expected signature was computed with botocore 1.43.
     #[test]
-    fn a_call_is_signed_as_botocore_signs_it() {
+    fn sigv4_signature_matches_botocore() {
         let key = AccessKey {
             id: "AKIDEXAMPLE".to_owned(),
             secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY".into(),

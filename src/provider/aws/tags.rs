@@ -6,7 +6,8 @@ use super::{
 };
 use crate::ProviderError;
 
-/// Tags a running instance. EC2 would tag a stopped one, too, but its pool would then replace it as lost.
+/// Tags a running instance. EC2 would tag a stopped one, too, but its pool would then replace it as
+/// lost.
 pub(super) async fn create(
     ec2: &Ec2,
     region: &str,

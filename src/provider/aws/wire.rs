@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use crate::{InstanceType, Machine, MachineState, labels, timestamp};
 
-/// A list as EC2 writes it.
+/// A list in EC2's XML format, with one `item` element per entry.
 #[derive(Deserialize)]
 pub(super) struct Items<T> {
     #[serde(default = "Vec::new", rename = "item")]
@@ -46,7 +46,7 @@ pub(super) struct ChangedInstance {
     pub(super) current_state: State,
 }
 
-/// An answer of which nothing is needed.
+/// A response whose content is ignored.
 #[derive(Deserialize)]
 pub(super) struct Done {}
 
@@ -56,7 +56,8 @@ pub(super) struct State {
 }
 
 impl State {
-    /// One that is stopped still costs money for its disks, and its agent is silent.
+    /// Converts an EC2 state to a machine state. A stopped instance counts as running, because its
+    /// volumes are still billed.
     pub(super) fn state(&self) -> MachineState {
         match self.name.as_str() {
             "pending" => MachineState::Provisioning,
@@ -103,7 +104,7 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    /// Whether the instance is stopped or stopping, which [`MachineState`] cannot express.
+    /// Returns whether the instance is stopped or stopping, which [`MachineState`] cannot express.
     pub(super) fn is_stopped(&self) -> bool {
         matches!(self.instance_state.name.as_str(), "stopping" | "stopped")
     }
@@ -197,7 +198,7 @@ pub(super) struct Type {
 }
 
 impl Type {
-    /// As we know it, if it has GPUs of NVIDIA.
+    /// Converts an EC2 instance type to an offer, or returns `None` if it has no NVIDIA GPUs.
     pub(super) fn offer(
         self,
         region: &str,
@@ -222,9 +223,8 @@ impl Type {
 mod tests {
     use super::*;
 
-    /// Without it machines would be read without their place, their state or the order that bought them.
     #[test]
-    fn a_listing_is_read() {
+    fn describe_instances_response_is_parsed_into_machines() {
         let text = r#"<?xml version="1.0" encoding="UTF-8"?>
             <DescribeInstancesResponse xmlns="http://ec2.amazonaws.com/doc/2016-11-15/">
               <requestId>r</requestId>

@@ -1,13 +1,14 @@
-//! Containers of this machine as machines of a fleet, for trials (provider `type: docker`), by the Engine API:
-//! <https://docs.docker.com/reference/api/engine/>.
+//! The Docker provider (`type: docker`), which runs local containers as machines for trying out
+//! Navarch. It uses the Engine API: <https://docs.docker.com/reference/api/engine/>.
 //!
-//! A container has the name of its order, and the daemon refuses a second one of that name. A removed container would free it: one that
-//! was given back stays stopped for a day. Later the order is too old to be sent.
+//! Launches are idempotent because a container is named after its instance ID and the daemon
+//! rejects duplicate names. Removing a container would free its name, so a terminated container is
+//! only stopped until it is a day old. By then its launch request is too old to be resent.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | `provider.rs` | the questions |
-//! | `wire.rs` | requests and answers |
+//! | `provider.rs` | The provider implementation |
+//! | `wire.rs` | Request and response types |
 
 mod provider;
 #[cfg(test)]

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::OnceCell;
 
-use super::wire::{Inspected, Listed, Usual, ca_archive, container};
+use super::wire::{ContainerDefaults, Inspected, Listed, ca_archive, container};
 use crate::{
     InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart, Termination,
     call_kind::{Kind, after_acceptance, quote},
@@ -19,18 +19,20 @@ use crate::{
 };
 
 const SOCKET: &str = "/var/run/docker.sock";
-/// How long one that was given back stays, so that its name is not free.
-const KEPT: Duration = Duration::from_secs(24 * 3_600);
-/// An older order is not sent: its container may have been removed.
-const ORDER_AGE: Duration = Duration::from_secs(20 * 3_600);
-/// What a container has to end by itself, in seconds.
+/// Age up to which a terminated container is kept, so that its name stays reserved.
+const RETENTION: Duration = Duration::from_secs(24 * 3_600);
+/// Maximum age of a launch request that may be sent. An older request's container may already have
+/// been removed.
+const MAX_REQUEST_AGE: Duration = Duration::from_secs(20 * 3_600);
+/// Seconds that a container has to exit before it is killed.
 const GRACE: &str = "10";
 
-/// The Docker daemon of the leading replica's machine.
+/// The provider that uses the Docker daemon on the leader's machine.
 pub(crate) struct DockerProvider {
     api: CloudApi,
-    usual: Usual,
-    /// Of the daemon's API, like `v1.41`. New daemons refuse old ones.
+    defaults: ContainerDefaults,
+    /// The daemon's API version, such as `v1.41`. It is queried because new daemons reject old
+    /// versions.
     version: OnceCell<String>,
 }
 
@@ -40,7 +42,7 @@ struct Version {
     api_version: String,
 }
 
-/// Every answer that is an error.
+/// The body of a Docker error response.
 #[derive(Deserialize)]
 struct Refusal {
     message: String,
@@ -55,14 +57,14 @@ impl DockerProvider {
         }
         let socket = options.text("socket");
         let socket = if socket.is_empty() { SOCKET } else { socket };
-        let usual = Usual {
+        let defaults = ContainerDefaults {
             image,
             network: options.text("network").to_owned(),
             has_gpus: options.text("gpus") == "nvidia",
             gpu_count: spec.gpu_count,
         };
         let api = CloudApi::on_socket(socket, caller)?;
-        Ok(Self { api, usual, version: OnceCell::new() })
+        Ok(Self { api, defaults, version: OnceCell::new() })
     }
 
     async fn request(
@@ -72,7 +74,7 @@ impl DockerProvider {
     ) -> Result<RequestBuilder, ProviderError> {
         let version = self.version.get_or_try_init(async || {
             let request = self.api.request(Method::GET, &["version"]);
-            let reply = self.api.ask(request, Kind::Read).await?;
+            let reply = self.api.send(request, Kind::Read).await?;
             let version: Version = Kind::Read.decode(&reply)?;
             Ok::<_, ProviderError>(format!("v{}", version.api_version))
         });
@@ -81,12 +83,12 @@ impl DockerProvider {
     }
 
     async fn change(&self, request: RequestBuilder, session: u64) -> Result<Reply, ProviderError> {
-        self.api.ask(self.api.signed_off(request, session), Kind::Change).await
+        self.api.send(self.api.with_session(request, session), Kind::Change).await
     }
 
     async fn inspect(&self, name: &str) -> Result<Option<Inspected>, ProviderError> {
         let request = self.request(Method::GET, &[name, "json"]).await?;
-        let reply = self.api.ask(request, Kind::Read).await?;
+        let reply = self.api.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply).map(Some),
             StatusCode::NOT_FOUND => Ok(None),
@@ -94,7 +96,7 @@ impl DockerProvider {
         }
     }
 
-    /// Starts a container that was created. Returns the daemon's reason if it refuses.
+    /// Starts a created container. Returns the daemon's error message if it refuses.
     async fn start(
         &self,
         name: &str,
@@ -106,19 +108,19 @@ impl DockerProvider {
             let request = request.query(&[("path", "/")]).body(ca_archive(ca));
             let reply = self.change(request, session).await?;
             if !reply.status.is_success() {
-                return Ok(Some(said(&reply)));
+                return Ok(Some(error_text(&reply)));
             }
         }
         let request = self.request(Method::POST, &[name, "start"]).await?;
         let reply = self.change(request, session).await?;
         let has_started = reply.status.is_success() || reply.status == StatusCode::NOT_MODIFIED;
-        Ok((!has_started).then(|| said(&reply)))
+        Ok((!has_started).then(|| error_text(&reply)))
     }
 
     async fn remove(&self, name: &str) -> Result<(), ProviderError> {
         let request = self.request(Method::DELETE, &[name]).await?;
         let request = request.query(&[("force", "true"), ("v", "true")]);
-        let reply = self.api.ask(request, Kind::Change).await?;
+        let reply = self.api.send(request, Kind::Change).await?;
         if reply.status.is_success() || reply.status == StatusCode::NOT_FOUND {
             return Ok(());
         }
@@ -126,7 +128,7 @@ impl DockerProvider {
     }
 }
 
-fn said(reply: &Reply) -> String {
+fn error_text(reply: &Reply) -> String {
     let refusal: Option<Refusal> = serde_json::from_slice(&reply.body).ok();
     let message = refusal.map_or_else(|| quote(&reply.body), |it| quote(it.message.as_bytes()));
     format!("{}: {message}", reply.status)
@@ -134,9 +136,11 @@ fn said(reply: &Reply) -> String {
 
 fn refused(kind: Kind, reply: &Reply) -> ProviderError {
     match reply.status {
-        StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => ProviderError::Invalid(said(reply)),
-        status if status.is_client_error() => ProviderError::Unauthorized(said(reply)),
-        _ => kind.unsettled(said(reply)),
+        StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND => {
+            ProviderError::Invalid(error_text(reply))
+        }
+        status if status.is_client_error() => ProviderError::Unauthorized(error_text(reply)),
+        _ => kind.unsettled(error_text(reply)),
     }
 }
 
@@ -146,18 +150,19 @@ impl Provider for DockerProvider {
         let (name, spec) = (order.instance_id.as_str(), order.spec()?);
         let boot = ContainerBoot::read(&spec.user_data)?;
         let ca = boot.ca.clone();
-        if !is_older(name, ORDER_AGE, &self.api.clock) {
+        if !is_older(name, MAX_REQUEST_AGE, &self.api.clock) {
             let request = self.request(Method::POST, &["create"]).await?;
             let request =
-                request.query(&[("name", name)]).json(&container(&self.usual, &spec, boot));
+                request.query(&[("name", name)]).json(&container(&self.defaults, &spec, boot));
             let reply = self.change(request, session).await?;
-            // There is one of that name.
+            // A conflict means that an earlier attempt already created the container.
             if !reply.status.is_success() && reply.status != StatusCode::CONFLICT {
                 return Err(refused(Kind::Change, &reply));
             }
         }
         let Some(found) = self.inspect(name).await.map_err(after_acceptance)? else {
-            let message = "it is older than the daemon remembers, and there is no such container";
+            let message =
+                "the launch request is too old to resend, and its container does not exist";
             return Err(ProviderError::Invalid(message.to_owned()));
         };
         if found.state.status != "created" {
@@ -170,7 +175,7 @@ impl Provider for DockerProvider {
         }
         let found = self.inspect(name).await.map_err(after_acceptance)?;
         found.map(Machine::from).ok_or_else(|| {
-            ProviderError::Ambiguous("the container is gone right after its start".to_owned())
+            ProviderError::Ambiguous("the container disappeared right after it started".to_owned())
         })
     }
 
@@ -182,7 +187,7 @@ impl Provider for DockerProvider {
         let filters = json!({ "label": [format!("{name}={value}")] }).to_string();
         let request = self.request(Method::GET, &["json"]).await?;
         let request = request.query(&[("all", "true"), ("filters", &filters)]);
-        let reply = self.api.ask(request, Kind::Read).await?;
+        let reply = self.api.send(request, Kind::Read).await?;
         if reply.status != StatusCode::OK {
             return Err(refused(Kind::Read, &reply));
         }
@@ -192,9 +197,9 @@ impl Provider for DockerProvider {
         let now = self.api.clock.wall_ms();
         let is_old = |one: &Machine| {
             let age = one.created_at_ms.map(|at| now.saturating_sub(at));
-            one.state == MachineState::Terminated && age.is_some_and(|age| age > millis(KEPT))
+            one.state == MachineState::Terminated && age.is_some_and(|age| age > millis(RETENTION))
         };
-        // Nobody else tidies up after a trial.
+        // Remove old terminated containers here, because nothing else cleans them up.
         for one in machines.iter().filter(|one| is_old(one)) {
             self.remove(&one.id).await?;
         }
@@ -211,7 +216,8 @@ impl Provider for DockerProvider {
             return Ok(Termination::NeverExisted);
         };
         if found.state.status == "created" {
-            // It cannot be stopped, and a later start of it would be a surprise.
+            // A container that never started cannot be stopped. Remove it, so that it cannot start
+            // later.
             return self.remove(provider_ref).await.map(|()| Termination::Gone);
         }
         let request = self.request(Method::POST, &[provider_ref, "stop"]).await?;

@@ -1,4 +1,5 @@
-//! Against the daemon of this machine. Without it, or without a static busybox to make an image of, the test says that it was skipped.
+//! Tests against the local Docker daemon. They are skipped if there is no daemon or no static
+//! busybox to build an image from.
 
 use std::{
     path::Path,
@@ -20,15 +21,15 @@ const IMAGE: &str = "navarch-test:busybox";
 fn docker(arguments: &[&str]) -> Result<String, String> {
     let ended =
         Command::new("docker").args(arguments).output().map_err(|error| error.to_string())?;
-    let said = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    if ended.status.success() { Ok(said(&ended.stdout)) } else { Err(said(&ended.stderr)) }
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
+    if ended.status.success() { Ok(text(&ended.stdout)) } else { Err(text(&ended.stderr)) }
 }
 
-/// An image that holds nothing but a busybox, which needs no registry.
+/// Builds an image that contains only busybox, so that no registry is needed.
 fn make_image() -> Result<(), String> {
     docker(&["version"])?;
     if !Path::new(BUSYBOX).exists() {
-        return Err(format!("{BUSYBOX} is not there; install busybox-static"));
+        return Err(format!("{BUSYBOX} does not exist; install busybox-static"));
     }
     let mut tar = Command::new("tar")
         .args(["-c", "-C", "/bin", "busybox"])
@@ -44,7 +45,7 @@ fn make_image() -> Result<(), String> {
     Ok(())
 }
 
-/// Removes what a test has made.
+/// Removes the test's containers and image on drop.
 struct Containers(Vec<String>);
 
 impl Drop for Containers {
@@ -82,9 +83,8 @@ fn order(name: &str, cluster: &str) -> Order {
     Order::new(name, &spec)
 }
 
-/// Without it a trial would end in containers that nobody knows of, or start two for one order.
 #[tokio::test]
-async fn a_container_is_ordered_found_and_given_back() {
+async fn docker_container_is_launched_once_listed_and_terminated() {
     if let Err(why) = make_image() {
         println!("SKIPPED: no containers here: {why}");
         return;
@@ -105,7 +105,11 @@ async fn a_container_is_ordered_found_and_given_back() {
 
     assert_eq!(leader.terminate(&name, 1).await, Ok(Termination::Gone));
     let again = newcomer.order(&order(&name, &cluster), 2).await.unwrap();
-    assert_eq!(again.state, MachineState::Terminated, "an order buys one machine for ever");
+    assert_eq!(
+        again.state,
+        MachineState::Terminated,
+        "a repeated launch request must not create a new container"
+    );
     assert_eq!(leader.terminate(&other, 1).await, Ok(Termination::NeverExisted));
     assert_eq!(leader.get(&other).await, Ok(None));
 

@@ -11,26 +11,30 @@ use crate::{
     timestamp::parse_ms,
 };
 
-/// The label that keeps the type of a container.
+/// The container label that stores the instance type.
 const TYPE: &str = "navarch.instance-type";
 const REGION: &str = "navarch.region";
 const ZONE: &str = "navarch.zone";
 
-/// What the configuration says of all containers.
-pub(super) struct Usual {
+/// The provider's settings that apply to every container.
+pub(super) struct ContainerDefaults {
     pub(super) image: String,
-    /// Empty: Docker's own.
+    /// The Docker network to attach to. If empty, the default network is used.
     pub(super) network: String,
-    /// The GPUs are this machine's.
+    /// Whether containers get the host's real GPUs instead of fake ones.
     pub(super) has_gpus: bool,
-    /// Of types that are not abstract.
+    /// GPU count for instance types that are not abstract types.
     pub(super) gpu_count: u32,
 }
 
-/// The body that makes a container.
-pub(super) fn container(usual: &Usual, order: &OrderSpec, boot: ContainerBoot) -> Value {
-    let count = gpu_count(&order.instance_type, usual.gpu_count);
-    let boot = if usual.has_gpus { boot } else { boot.with_fake_gpus(count) };
+/// Builds the request body for creating a container.
+pub(super) fn container(
+    defaults: &ContainerDefaults,
+    order: &OrderSpec,
+    boot: ContainerBoot,
+) -> Value {
+    let count = gpu_count(&order.instance_type, defaults.gpu_count);
+    let boot = if defaults.has_gpus { boot } else { boot.with_fake_gpus(count) };
     let mut labels = order.labels.clone();
     for (name, value) in
         [(TYPE, &order.instance_type), (REGION, &order.region), (ZONE, &order.zone)]
@@ -39,16 +43,16 @@ pub(super) fn container(usual: &Usual, order: &OrderSpec, boot: ContainerBoot) -
     }
     let environment = boot.environment.iter().map(|(name, value)| format!("{name}={value}"));
     let mut host = json!({
-        // One that was stopped on purpose stays stopped.
+        // Restart crashed containers, but not those that were stopped deliberately.
         "RestartPolicy": { "Name": "unless-stopped" },
-        "NetworkMode": if usual.network.is_empty() { "default" } else { &usual.network },
+        "NetworkMode": if defaults.network.is_empty() { "default" } else { &defaults.network },
     });
-    if usual.has_gpus && count > 0 {
+    if defaults.has_gpus && count > 0 {
         host["DeviceRequests"] =
             json!([{ "Driver": "nvidia", "Count": count, "Capabilities": [["gpu"]] }]);
     }
     let mut body = json!({
-        "Image": usual.image,
+        "Image": defaults.image,
         "Env": environment.collect::<Vec<_>>(),
         "Labels": labels,
         "HostConfig": host,
@@ -59,7 +63,7 @@ pub(super) fn container(usual: &Usual, order: &OrderSpec, boot: ContainerBoot) -
     body
 }
 
-/// An archive with the group's authority, to be laid out at the container's root.
+/// Builds a tar archive with the group's CA certificate, for extraction at the container's root.
 pub(super) fn ca_archive(ca: &str) -> Vec<u8> {
     let path = format!("{}/{CA_FILE}", CA_FOLDER.trim_start_matches('/'));
     let mut header = [0; BLOCK];
@@ -71,7 +75,7 @@ pub(super) fn ca_archive(ca: &str) -> Vec<u8> {
         (116, "0000000".to_owned()),
         (124, format!("{:011o}", ca.len())),
         (136, "00000000000".to_owned()),
-        // The sum counts itself as blanks.
+        // The checksum is computed with its own field set to spaces.
         (148, " ".repeat(8)),
         (156, "0".to_owned()),
         (257, "ustar\u{0}00".to_owned()),
@@ -112,7 +116,7 @@ struct Network {
     address: String,
 }
 
-/// One container, asked for by name.
+/// The response to inspecting a container.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Inspected {
@@ -124,12 +128,12 @@ pub(super) struct Inspected {
     network_settings: Networks,
 }
 
-/// One container of a listing.
+/// An entry in a container listing.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Listed {
     names: Vec<String>,
-    /// Seconds since the Unix epoch.
+    /// Creation time in seconds since the Unix epoch.
     created: u64,
     state: String,
     #[serde(default)]
@@ -177,7 +181,7 @@ fn machine(
             "created" => MachineState::Provisioning,
             "removing" => MachineState::Terminating,
             "exited" | "dead" => MachineState::Terminated,
-            // One that is paused or starts again takes its place all the same.
+            // A paused or restarting container still counts as running.
             _ => MachineState::Running,
         },
         ip: addresses.into_iter().find(|address| !address.is_empty()),
@@ -198,9 +202,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it an agent in a container could not check the group's certificate.
     #[test]
-    fn tar_reads_the_archive() {
+    fn ca_archive_can_be_extracted_by_tar() {
         let mut tar = Command::new("tar")
             .args(["-xO", "run/navarch/ca.pem"])
             .stdin(Stdio::piped())

@@ -2,18 +2,20 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Machine;
 
-/// Starts what runs on a simulated machine. Called once a boot, when the machine has become `running`.
-pub trait AgentBooter: Send + Sync + 'static {
-    /// Starts an agent for `machine`, which stops when the handle is dropped. Must not block.
+/// Starts the agent on a simulated machine. It is called once per boot, when the machine becomes
+/// `running`.
+pub trait AgentLauncher: Send + Sync + 'static {
+    /// Starts an agent for `machine`. The agent stops when the handle is dropped. This method must
+    /// not block.
     fn boot(&self, machine: &Machine) -> AgentHandle;
 }
 
-/// A running agent; dropping it pulls the plug: the agent stops without a word to anybody.
+/// Handle to a running agent. Dropping it stops the agent abruptly, as a power failure would.
 #[derive(Debug)]
 pub struct AgentHandle(CancellationToken);
 
 impl AgentHandle {
-    /// A handle that cancels `stop` when it is dropped.
+    /// Creates a handle that cancels `stop` when it is dropped.
     pub fn new(stop: CancellationToken) -> Self {
         Self(stop)
     }
@@ -25,11 +27,11 @@ impl Drop for AgentHandle {
     }
 }
 
-/// Machines on which nothing runs.
+/// A launcher that starts no agents.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoAgents;
 
-impl AgentBooter for NoAgents {
+impl AgentLauncher for NoAgents {
     fn boot(&self, _machine: &Machine) -> AgentHandle {
         AgentHandle::new(CancellationToken::new())
     }

@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-/// What a simulated cloud does not sell at present.
+/// The instance types for which a simulated cloud currently has no capacity.
 #[derive(Clone, Debug, Default)]
 pub(super) struct CapacityOutages {
     all: bool,
@@ -8,9 +8,10 @@ pub(super) struct CapacityOutages {
 }
 
 impl CapacityOutages {
-    /// Begins or ends a drought, of one type or of all. The end of one of all ends every other.
-    pub(super) fn set(&mut self, instance_type: Option<&str>, dry: bool) {
-        match (instance_type, dry) {
+    /// Starts or ends an outage for one instance type or, with `None`, for all. Ending the outage
+    /// for all types also ends every per-type outage.
+    pub(super) fn set(&mut self, instance_type: Option<&str>, is_active: bool) {
+        match (instance_type, is_active) {
             (None, true) => self.all = true,
             (None, false) => *self = Self::default(),
             (Some(name), true) => {
@@ -22,7 +23,7 @@ impl CapacityOutages {
         }
     }
 
-    /// Whether a type is not to be had.
+    /// Returns whether an outage affects the instance type.
     pub(super) fn cover(&self, instance_type: &str) -> bool {
         self.all || self.types.contains(instance_type)
     }
@@ -32,17 +33,16 @@ impl CapacityOutages {
 mod tests {
     use super::*;
 
-    /// Without it a drought could spread to other types, or outlast its end.
     #[test]
-    fn a_drought_covers_one_type_or_all() {
-        let mut droughts = CapacityOutages::default();
-        droughts.set(Some("a"), true);
-        assert_eq!((droughts.cover("a"), droughts.cover("b")), (true, false));
-        droughts.set(None, true);
-        droughts.set(Some("a"), false);
-        assert!(droughts.cover("a") && droughts.cover("b"));
-        droughts.set(Some("b"), true);
-        droughts.set(None, false);
-        assert!(!droughts.cover("a") && !droughts.cover("b"));
+    fn capacity_outage_affects_one_type_or_all_until_it_ends() {
+        let mut outages = CapacityOutages::default();
+        outages.set(Some("a"), true);
+        assert_eq!((outages.cover("a"), outages.cover("b")), (true, false));
+        outages.set(None, true);
+        outages.set(Some("a"), false);
+        assert!(outages.cover("a") && outages.cover("b"));
+        outages.set(Some("b"), true);
+        outages.set(None, false);
+        assert!(!outages.cover("a") && !outages.cover("b"));
     }
 }

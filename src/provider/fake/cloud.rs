@@ -6,35 +6,36 @@ use std::{
 use serde_json::Value;
 
 use super::{
-    answers::{Filter, Ordered, Page, Terminated},
     capacity_outages::CapacityOutages,
     cloud_fault::CloudFault,
+    machine_record::MachineRecord,
     options::{CloudOptions, MachineIds},
     refusal::Refusal,
-    rented::Rented,
+    responses::{Filter, Ordered, Page, Terminated},
 };
 use crate::{InstanceType, Machine, MachineState, OrderSpec, labels};
 
-/// Longest idempotency key, in bytes.
+/// Maximum length of an idempotency key in bytes.
 const KEY_LIMIT: usize = 256;
 
-/// Which machines exist, and every order that ever made one.
+/// The state of a simulated cloud: all machines and the launch requests that created them.
 ///
-/// Pure: time is an argument (milliseconds since the Unix epoch), and what a machine is like at a time is
-/// computed from when it was bought and given back, so that a question about the past has an answer too.
-/// Records of terminated machines are kept for ever: their keys must never buy again.
+/// The type has no clock. Time is passed in as milliseconds since the Unix epoch, and a machine's
+/// state is derived from its launch and termination times, so past states can be queried too.
+/// Records of terminated machines are kept forever, so that their keys never launch another
+/// machine.
 #[derive(Debug)]
 pub struct SimulatedCloud {
     options: CloudOptions,
-    droughts: CapacityOutages,
+    outages: CapacityOutages,
     fault: Option<CloudFault>,
-    /// Where SSH listens on each machine; none: at an address that is made up.
+    /// The SSH host and port reported for every machine. If `None`, addresses are made up.
     ssh: Option<(String, u16)>,
-    /// By machine id.
-    rented: BTreeMap<String, Rented>,
-    /// Machines whose id another one has now, by idempotency key.
-    replaced: HashMap<String, Rented>,
-    /// Idempotency key to machine id.
+    /// Machine records by machine ID.
+    machines: BTreeMap<String, MachineRecord>,
+    /// Records of machines whose ID has been reused, by idempotency key.
+    replaced: HashMap<String, MachineRecord>,
+    /// Maps idempotency keys to machine IDs.
     by_key: HashMap<String, String>,
     live_by_pool: BTreeMap<String, u32>,
     live_by_type: HashMap<String, u32>,
@@ -43,14 +44,14 @@ pub struct SimulatedCloud {
 }
 
 impl SimulatedCloud {
-    /// A cloud with no machines.
+    /// Creates a cloud with no machines.
     pub fn new(options: CloudOptions) -> Self {
         Self {
             options,
-            droughts: CapacityOutages::default(),
+            outages: CapacityOutages::default(),
             fault: None,
             ssh: None,
-            rented: BTreeMap::new(),
+            machines: BTreeMap::new(),
             replaced: HashMap::new(),
             by_key: HashMap::new(),
             live_by_pool: BTreeMap::new(),
@@ -60,88 +61,91 @@ impl SimulatedCloud {
         }
     }
 
-    /// The same, which calls its machines otherwise.
+    /// Sets the scheme for generating machine IDs.
     #[must_use]
     #[doc(hidden)]
     pub fn with_ids(self, ids: MachineIds) -> Self {
         Self { ids, ..self }
     }
 
-    /// A machine that has ended, also one that left no trace.
+    /// Returns the machine if it is terminated at `at_ms`, even if it has vanished.
     #[doc(hidden)]
     pub fn ended(&self, id: &str, at_ms: u64) -> Option<Machine> {
-        let machine = self.rented.get(id)?.shown(&self.options, at_ms);
+        let machine = self.machines.get(id)?.shown(&self.options, at_ms);
         (machine.state == MachineState::Terminated).then_some(machine)
     }
 
-    /// What the machine of that id runs at its first boot.
+    /// Returns the user data of the machine with this ID.
     #[doc(hidden)]
     pub fn user_data(&self, id: &str) -> Option<&str> {
-        self.rented.get(id)?.body.get("user_data")?.as_str()
+        self.machines.get(id)?.body.get("user_data")?.as_str()
     }
 
-    /// Gives a machine further labels. Whether there is such a machine.
+    /// Adds labels to a machine. Returns `false` if the machine does not exist.
     #[doc(hidden)]
     pub fn add_labels(&mut self, id: &str, labels: BTreeMap<String, String>) -> bool {
-        let Some(rented) = self.rented.get_mut(id) else { return false };
-        let before = rented.machine.clone();
-        rented.machine.labels.extend(labels);
-        let after = rented.machine.clone();
-        if rented.ended_ms.is_none() {
+        let Some(record) = self.machines.get_mut(id) else { return false };
+        let before = record.machine.clone();
+        record.machine.labels.extend(labels);
+        let after = record.machine.clone();
+        if record.ended_ms.is_none() {
             self.count(&before, false);
             self.count(&after, true);
         }
         true
     }
 
-    /// The ids of all machines that ever were, which are to be seen.
+    /// Returns the IDs of all machines ever launched.
     #[doc(hidden)]
     pub fn ids(&self) -> impl Iterator<Item = &str> {
-        self.rented.keys().map(String::as_str)
+        self.machines.keys().map(String::as_str)
     }
 
-    /// How it behaves.
+    /// Returns the cloud's configuration.
     pub fn options(&self) -> &CloudOptions {
         &self.options
     }
 
-    /// Begins or ends an outage of capacity, of one instance type or of all: orders are refused. The end of an outage of
-    /// all types ends every other outage.
-    pub fn set_capacity_outage(&mut self, instance_type: Option<&str>, dry: bool) {
-        self.droughts.set(instance_type, dry);
+    /// Starts or ends a capacity outage for one instance type or, with `None`, for all. Launch
+    /// requests are rejected during an outage. Ending the outage for all types also ends every
+    /// per-type outage.
+    pub fn set_capacity_outage(&mut self, instance_type: Option<&str>, is_active: bool) {
+        self.outages.set(instance_type, is_active);
     }
 
-    /// Has a fault begin, in the place of another, or end.
+    /// Sets the cloud-wide fault, replacing any earlier one. `None` clears it.
     pub fn set_fault(&mut self, fault: Option<CloudFault>) {
         self.fault = fault;
     }
 
-    /// Has all machines that are bought from now on be at `host`, where SSH listens on `port`.
+    /// Makes all machines launched after this call report `host` as their address and `port` as
+    /// their SSH port.
     pub fn set_ssh(&mut self, host: &str, port: u16) {
         self.ssh = Some((host.to_owned(), port));
     }
 
-    /// Whether it has that fault at present.
+    /// Returns whether the given fault is active.
     pub fn has_fault(&self, fault: CloudFault) -> bool {
         self.fault == Some(fault)
     }
 
-    /// Whether listings have that machine in a state that the protocol does not know: every third, while that fault lasts.
+    /// Returns whether listings show this machine in a state that the protocol does not define.
+    /// This affects about a third of the machines while the `OddListing` fault is active.
     pub fn lists_oddly(&self, id: &str) -> bool {
         self.has_fault(CloudFault::OddListing) && id.bytes().map(u32::from).sum::<u32>() % 3 == 0
     }
 
     /// The old name of [`Self::set_capacity_outage`].
     #[deprecated(since = "0.2.0", note = "renamed to `set_capacity_outage`")]
-    pub fn set_drought(&mut self, instance_type: Option<&str>, dry: bool) {
-        self.set_capacity_outage(instance_type, dry);
+    pub fn set_drought(&mut self, instance_type: Option<&str>, is_active: bool) {
+        self.set_capacity_outage(instance_type, is_active);
     }
 
-    /// Buys a machine under `key`, or answers the one that was bought under it.
+    /// Launches a machine for the idempotency key `key`, or returns the machine that this key
+    /// already launched.
     ///
     /// # Errors
-    ///
-    /// A [`Refusal`]; nothing was changed.
+    /// Returns a [`Refusal`] without changing any state.
     pub fn order(&mut self, key: &str, body: &[u8], now_ms: u64) -> Result<Ordered, Refusal> {
         if key.is_empty() || key.len() > KEY_LIMIT {
             return Err(Refusal::Invalid(format!(
@@ -150,12 +154,12 @@ impl SimulatedCloud {
             )));
         }
         let body = serde_json::from_slice::<Value>(body);
-        if let Some(machine) = self.ordered_before(key, body.as_ref().ok(), now_ms)? {
+        if let Some(machine) = self.find_by_key(key, body.as_ref().ok(), now_ms)? {
             return Ok(Ordered { machine, created: false });
         }
         let body = body.map_err(|error| Refusal::Invalid(format!("not JSON: {error}")))?;
         let spec: OrderSpec = serde_json::from_value(body.clone())
-            .map_err(|error| Refusal::Invalid(format!("not an order: {error}")))?;
+            .map_err(|error| Refusal::Invalid(format!("not a valid launch request: {error}")))?;
         self.admit(&spec)?;
         let mut machine = self.build(key, spec, now_ms);
         if self.has_fault(CloudFault::ReusesIds)
@@ -165,30 +169,30 @@ impl SimulatedCloud {
         }
         let id = machine.id.clone();
         self.restore(machine, body);
-        self.bought(&id, now_ms)
+        self.launched(&id, now_ms)
     }
 
-    fn bought(&self, id: &str, now_ms: u64) -> Result<Ordered, Refusal> {
-        let machine = self.rented.get(id).and_then(|one| one.seen(&self.options, now_ms));
+    fn launched(&self, id: &str, now_ms: u64) -> Result<Ordered, Refusal> {
+        let machine = self.machines.get(id).and_then(|one| one.seen(&self.options, now_ms));
         machine
             .map(|machine| Ordered { machine, created: true })
-            .ok_or_else(|| Refusal::Invalid(format!("machine {id:?} was not kept")))
+            .ok_or_else(|| Refusal::Invalid(format!("machine {id:?} was not stored")))
     }
 
-    /// The machine of an earlier order under `key`. A dead machine is answered too, and one that vanished
-    /// shows as terminated: the key never buys again.
-    fn ordered_before(
+    /// Returns the machine of an earlier request with the same key. Terminated and vanished
+    /// machines are returned as terminated, because a key never launches a second machine.
+    fn find_by_key(
         &self,
         key: &str,
         body: Option<&Value>,
         now_ms: u64,
     ) -> Result<Option<Machine>, Refusal> {
-        let current = self.by_key.get(key).and_then(|id| self.rented.get(id));
-        let Some(rented) = self.replaced.get(key).or(current) else {
+        let current = self.by_key.get(key).and_then(|id| self.machines.get(id));
+        let Some(record) = self.replaced.get(key).or(current) else {
             return Ok(None);
         };
-        if body == Some(&rented.body) {
-            Ok(Some(rented.shown(&self.options, now_ms)))
+        if body == Some(&record.body) {
+            Ok(Some(record.shown(&self.options, now_ms)))
         } else {
             Err(Refusal::Mismatch(key.to_owned()))
         }
@@ -203,11 +207,11 @@ impl SimulatedCloud {
         let regions = known.map_or(&[][..], |one| &one.regions);
         if !regions.is_empty() && !spec.region.is_empty() && !regions.contains(&spec.region) {
             return Err(Refusal::Invalid(format!(
-                "{instance_type:?} is not to be had in region {:?}",
+                "{instance_type:?} is not available in region {:?}",
                 spec.region
             )));
         }
-        if self.droughts.cover(instance_type) {
+        if self.outages.cover(instance_type) {
             return Err(Refusal::SoldOut(instance_type.clone()));
         }
         let live = self.live_by_type.get(instance_type).copied().unwrap_or(0);
@@ -222,8 +226,8 @@ impl SimulatedCloud {
         Ok(())
     }
 
-    /// The id and the address come from the key alone, so that a cloud that starts anew and is asked the
-    /// same again answers the same.
+    /// Builds a new machine. Its ID and IP address are derived from the key alone, so that a
+    /// restarted cloud answers a repeated request identically.
     fn build(&self, key: &str, spec: OrderSpec, now_ms: u64) -> Machine {
         let digest = blake3::hash(key.as_bytes());
         let bytes = digest.as_bytes();
@@ -249,13 +253,14 @@ impl SimulatedCloud {
         }
     }
 
-    /// What [`SimulatedCloud::restore`] needs to know of a machine, for a ledger to keep.
+    /// Returns the machine and its request body, which a ledger can store and later pass to
+    /// [`SimulatedCloud::restore`].
     pub fn record(&self, id: &str) -> Option<(Machine, Value)> {
-        self.rented.get(id).map(|one| (one.machine.clone(), one.body.clone()))
+        self.machines.get(id).map(|one| (one.machine.clone(), one.body.clone()))
     }
 
-    /// Takes over a machine that was bought earlier, with the body that bought it, as
-    /// [`SimulatedCloud::record`] told. A key that is known already stays as it is.
+    /// Adds a machine and its request body, as returned by [`SimulatedCloud::record`]. Does nothing
+    /// if its idempotency key is already known.
     pub fn restore(&mut self, machine: Machine, body: Value) {
         let key = machine.idempotency_key.clone();
         if self.by_key.contains_key(&key) {
@@ -264,58 +269,60 @@ impl SimulatedCloud {
         let created_ms = machine.created_at_ms.unwrap_or(0);
         self.count(&machine, true);
         self.by_key.insert(key, machine.id.clone());
-        let rented = Rented { machine, body, created_ms, ended_ms: None, vanished: false };
-        if let Some(before) = self.rented.insert(rented.machine.id.clone(), rented) {
+        let record = MachineRecord { machine, body, created_ms, ended_ms: None, vanished: false };
+        if let Some(before) = self.machines.insert(record.machine.id.clone(), record) {
             self.replaced.insert(before.machine.idempotency_key.clone(), before);
         }
     }
 
-    /// The id of the machine that was given back last.
+    /// Returns the ID of the most recently terminated machine, for reuse.
     fn free_id(&self, now_ms: u64) -> Option<String> {
-        let is_gone =
-            |one: &&Rented| one.shown(&self.options, now_ms).state == MachineState::Terminated;
-        let last = self.rented.values().filter(is_gone).max_by_key(|one| one.ended_ms)?;
+        let is_gone = |one: &&MachineRecord| {
+            one.shown(&self.options, now_ms).state == MachineState::Terminated
+        };
+        let last = self.machines.values().filter(is_gone).max_by_key(|one| one.ended_ms)?;
         Some(last.machine.id.clone())
     }
 
-    /// Whether a machine was ever bought under `key`.
+    /// Returns whether a machine was ever launched with this idempotency key.
     pub fn knows(&self, key: &str) -> bool {
         self.by_key.contains_key(key)
     }
 
-    /// What can be rented; a type of which every machine is rented out, or that is sold out, is not available.
+    /// Returns the instance types. A type is marked unavailable if its capacity is used up or it
+    /// has an outage.
     pub fn types(&self) -> Vec<InstanceType> {
-        let rented_out = |name: &str| {
+        let is_full = |name: &str| {
             let live = self.live_by_type.get(name).copied().unwrap_or(0);
             self.options.capacity.get(name).is_some_and(|&capacity| live >= capacity)
         };
         let types = self.options.types.iter().cloned();
         types
             .map(|one| {
-                let sold_out = rented_out(&one.name) || self.droughts.cover(&one.name);
-                InstanceType { available: one.available && !sold_out, ..one }
+                let no_capacity = is_full(&one.name) || self.outages.cover(&one.name);
+                InstanceType { available: one.available && !no_capacity, ..one }
             })
             .collect()
     }
 
-    /// The machine of that id as it is at `at_ms`.
+    /// Returns the machine with this ID in its state at `at_ms`.
     pub fn get(&self, id: &str, at_ms: u64) -> Option<Machine> {
-        self.rented.get(id).and_then(|one| one.seen(&self.options, at_ms))
+        self.machines.get(id).and_then(|one| one.seen(&self.options, at_ms))
     }
 
-    /// When the machine of that id becomes `running`.
+    /// Returns the time at which the machine with this ID becomes `running`.
     pub fn running_from_ms(&self, id: &str) -> Option<u64> {
-        self.rented.get(id).map(|one| one.running_from_ms(&self.options))
+        self.machines.get(id).map(|one| one.running_from_ms(&self.options))
     }
 
-    /// The machines there were at `at_ms`, in parts.
+    /// Returns one page of the machines that existed at `at_ms`.
     pub fn list(&self, filter: &Filter, at_ms: u64) -> Page {
         let after = match &filter.after {
             Some(id) => Bound::Excluded(id.clone()),
             None => Bound::Unbounded,
         };
         let mut matching = self
-            .rented
+            .machines
             .range((after, Bound::Unbounded))
             .filter(|(_, one)| one.carries(&filter.labels))
             .filter(|(_, one)| !one.long_gone(&self.options, at_ms))
@@ -326,51 +333,53 @@ impl SimulatedCloud {
         Page { machines, next: last.filter(|_| more) }
     }
 
-    /// Gives a machine back.
+    /// Terminates a machine.
     pub fn terminate(&mut self, id: &str, now_ms: u64) -> Terminated {
         self.end(id, now_ms, false)
     }
 
-    /// Makes a machine disappear as if it had never been, except to its idempotency key.
+    /// Makes a machine disappear without a trace. Only its idempotency key remains reserved.
     pub fn vanish(&mut self, id: &str, now_ms: u64) -> Terminated {
         self.end(id, now_ms, true)
     }
 
     fn end(&mut self, id: &str, now_ms: u64, vanish: bool) -> Terminated {
-        let Some(rented) = self.rented.get_mut(id).filter(|one| !one.vanished) else {
+        let Some(record) = self.machines.get_mut(id).filter(|one| !one.vanished) else {
             return Terminated::Unknown;
         };
-        rented.vanished = vanish;
-        let before = rented.ended_ms.is_some();
+        record.vanished = vanish;
+        let before = record.ended_ms.is_some();
         if !before {
-            rented.ended_ms = Some(now_ms);
-            let machine = rented.machine.clone();
+            record.ended_ms = Some(now_ms);
+            let machine = record.machine.clone();
             self.count(&machine, false);
         }
-        let Some(machine) = self.rented.get(id).map(|one| one.shown(&self.options, now_ms)) else {
+        let Some(machine) = self.machines.get(id).map(|one| one.shown(&self.options, now_ms))
+        else {
             return Terminated::Unknown;
         };
         if before { Terminated::Before(machine) } else { Terminated::Now(machine) }
     }
 
-    /// How many machines are live in each pool that has any; machines without a pool count under "".
+    /// Returns the number of live machines in each nonempty pool. Machines without a pool are
+    /// counted under the empty name.
     pub fn live_by_pool(&self) -> &BTreeMap<String, u32> {
         &self.live_by_pool
     }
 
-    /// Every machine that has not been given back, as it is at `at_ms`.
+    /// Returns all machines whose termination has not been requested, in their state at `at_ms`.
     pub fn live(&self, at_ms: u64) -> impl Iterator<Item = Machine> + '_ {
-        self.rented
+        self.machines
             .values()
             .filter(|one| one.ended_ms.is_none())
             .map(move |one| one.shown(&self.options, at_ms))
     }
 
-    fn count(&mut self, machine: &Machine, came: bool) {
+    fn count(&mut self, machine: &Machine, added: bool) {
         let pool = machine.labels.get(labels::POOL).cloned().unwrap_or_default();
         let of_pool = self.live_by_pool.entry(pool.clone()).or_default();
         let of_type = self.live_by_type.entry(machine.instance_type.clone()).or_default();
-        if came {
+        if added {
             *of_pool += 1;
             *of_type += 1;
             self.live += 1;

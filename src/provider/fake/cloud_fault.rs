@@ -1,25 +1,25 @@
 use serde::{Deserialize, Serialize};
 
-/// What is wrong with a simulated cloud as a whole, until it ends. What goes wrong with single requests is in
+/// A fault that affects a whole simulated cloud until it is cleared. Per-request faults are in
 /// [`fake_cloud::faults`](navarch_fake_cloud::faults).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum CloudFault {
-    /// It refuses every request, as where a key has expired.
+    /// Every request is rejected, as with an expired API key.
     Refuses,
-    /// What it sells has ended already.
+    /// New machines are already terminated when the launch returns.
     SellsDead,
-    /// What it sells never boots.
+    /// New machines never boot.
     NeverBoots,
-    /// What it sells has the id of a machine that was given back, as in a rack that hands out its places again.
+    /// New machines reuse the ID of a terminated machine, like slots in a rack.
     ReusesIds,
-    /// Its listings have machines in a state that the protocol does not know.
+    /// Listings contain machines in a state that the protocol does not define.
     OddListing,
 }
 
 impl CloudFault {
-    /// Every fault by its name.
+    /// All faults, with their names.
     pub const NAMES: [(&str, Self); 5] = [
         ("refuses", Self::Refuses),
         ("sells-dead", Self::SellsDead),
@@ -28,7 +28,7 @@ impl CloudFault {
         ("odd-listing", Self::OddListing),
     ];
 
-    /// Its name, as in scenarios.
+    /// Returns the fault's name as used in scenario files.
     pub fn name(self) -> &'static str {
         let named = Self::NAMES.iter().find(|(_, fault)| *fault == self);
         named.map_or("", |(name, _)| name)

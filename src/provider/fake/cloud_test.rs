@@ -26,9 +26,8 @@ fn all() -> Filter {
     Filter { limit: 1_000, ..Filter::default() }
 }
 
-/// Without it a machine would come up or go away at another time than the options say.
 #[test]
-fn a_machine_lives_by_the_clock() {
+fn machine_state_follows_boot_and_shutdown_delays() {
     let mut cloud = SimulatedCloud::new(options());
     let id = cloud.order("k", &body("p", "l4-1x"), 1_000).unwrap().machine.id;
     let state = |cloud: &SimulatedCloud, at| cloud.get(&id, at).map(|machine| machine.state);
@@ -47,9 +46,8 @@ fn a_machine_lives_by_the_clock() {
     assert_eq!(cloud.list(&all(), 5_000_000).machines.len(), 0);
 }
 
-/// Without it the same key would buy again once its machine is dead.
 #[test]
-fn a_key_answers_its_machine_for_ever() {
+fn idempotency_key_returns_same_machine_after_termination() {
     let mut cloud = SimulatedCloud::new(options());
     let first = cloud.order("k", &body("p", "l4-1x"), 0).unwrap().machine;
     cloud.terminate(&first.id, 10);
@@ -60,14 +58,13 @@ fn a_key_answers_its_machine_for_ever() {
     for other in [body("p", "a10-1x"), b"{".to_vec()] {
         assert!(matches!(cloud.order("k", &other, 0), Err(Refusal::Mismatch(_))));
     }
-    // Other white space is the same order.
+    // A body that differs only in whitespace is the same request.
     let spaced = String::from_utf8(body("p", "l4-1x")).unwrap().replace(':', " : ");
     assert!(!cloud.order("k", spaced.as_bytes(), 0).unwrap().created);
 }
 
-/// Without it a machine that vanished would still be found, or its key would buy a second one.
 #[test]
-fn a_vanished_machine_is_known_to_its_key_alone() {
+fn vanished_machine_is_hidden_but_its_key_stays_reserved() {
     let mut cloud = SimulatedCloud::new(options());
     let id = cloud.order("k", &body("p", "l4-1x"), 0).unwrap().machine.id;
     assert!(matches!(cloud.vanish(&id, 500), Terminated::Now(_)));
@@ -79,9 +76,8 @@ fn a_vanished_machine_is_known_to_its_key_alone() {
     assert_eq!((again.created, again.machine.state), (false, MachineState::Terminated));
 }
 
-/// Without it a cloud could rent out more than it has, or buy what makes no sense.
 #[test]
-fn what_cannot_be_had_is_refused() {
+fn launch_is_rejected_over_capacity_over_quota_or_if_invalid() {
     let mut cloud = SimulatedCloud::new(CloudOptions {
         capacity: BTreeMap::from([("l4-1x".into(), 1)]),
         quota: 2,
@@ -107,9 +103,8 @@ fn what_cannot_be_had_is_refused() {
     }
 }
 
-/// Without it a page could repeat or lose a machine.
 #[test]
-fn pages_join_to_the_whole_listing() {
+fn paginated_listing_equals_the_full_listing() {
     let mut cloud = SimulatedCloud::new(options());
     for number in 0..25 {
         let pool = if number % 2 == 0 { "even" } else { "odd" };
@@ -149,12 +144,10 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// Without it some order of requests could buy twice under one key, or the live count could drift from
-    /// the machines, and the ledger built on it would prove nothing.
     #[test]
-    fn one_machine_a_key_and_counts_that_agree(steps in proptest::collection::vec(step(), 1..60)) {
+    fn each_key_launches_one_machine_and_live_counts_stay_consistent(steps in proptest::collection::vec(step(), 1..60)) {
         let mut cloud = SimulatedCloud::new(options());
-        let mut bought: HashMap<u8, Machine> = HashMap::new();
+        let mut launched: HashMap<u8, Machine> = HashMap::new();
         for (now_ms, step) in (0_u64..).step_by(40).zip(steps) {
             match step {
                 Step::Order { key, pool } => {
@@ -163,14 +156,14 @@ proptest! {
                         &body(&pool.to_string(), "l4-1x"),
                         now_ms,
                     );
-                    match (order, bought.get(&key)) {
+                    match (order, launched.get(&key)) {
                         (Ok(ordered), Some(before)) => {
                             prop_assert!(!ordered.created);
                             prop_assert_eq!(&ordered.machine.id, &before.id);
                         }
                         (Ok(ordered), None) => {
                             prop_assert!(ordered.created);
-                            bought.insert(key, ordered.machine);
+                            launched.insert(key, ordered.machine);
                         }
                         (Err(refusal), before) => {
                             prop_assert!(before.is_some(), "{}", refusal);
@@ -178,12 +171,12 @@ proptest! {
                     }
                 }
                 Step::Terminate { key } => {
-                    if let Some(machine) = bought.get(&key) {
+                    if let Some(machine) = launched.get(&key) {
                         cloud.terminate(&machine.id, now_ms);
                     }
                 }
                 Step::Vanish { key } => {
-                    if let Some(machine) = bought.get(&key) {
+                    if let Some(machine) = launched.get(&key) {
                         cloud.vanish(&machine.id, now_ms);
                     }
                 }

@@ -6,24 +6,24 @@ use std::{
 
 use navarch_host::{Clock, Spawner, TaskHandle};
 
-use super::booter::{AgentBooter, AgentHandle};
+use super::booter::{AgentHandle, AgentLauncher};
 use crate::Machine;
 
-/// Switches simulated machines on and off: an agent runs on each from the end of its boot delay until it is
-/// switched off or the host is dropped.
+/// Powers simulated machines on and off. An agent runs on each machine from the end of its boot
+/// delay until the machine is powered off or the host is dropped.
 #[derive(Clone)]
 pub struct MachineHost {
     clock: Clock,
     spawner: Arc<dyn Spawner>,
-    booter: Arc<dyn AgentBooter>,
+    booter: Arc<dyn AgentLauncher>,
     slots: Arc<Mutex<Slots>>,
 }
 
 #[derive(Default)]
 struct Slots {
-    /// By machine id.
+    /// The powered-on machines, by machine ID.
     machines: HashMap<String, Slot>,
-    /// Tells two switchings-on of one machine apart.
+    /// Counter that gives each boot a unique number, so that a superseded boot can be detected.
     boots: u64,
 }
 
@@ -42,19 +42,19 @@ impl Drop for Slot {
 }
 
 impl MachineHost {
-    /// A host of no machines, which boots with `booter`.
-    pub fn new(clock: Clock, spawner: Arc<dyn Spawner>, booter: Arc<dyn AgentBooter>) -> Self {
+    /// Creates a host with no machines. `booter` starts their agents.
+    pub fn new(clock: Clock, spawner: Arc<dyn Spawner>, booter: Arc<dyn AgentLauncher>) -> Self {
         Self { clock, spawner, booter, slots: Arc::default() }
     }
 
-    /// Boots an agent on `machine` after `delay`, in the place of one that may run there.
+    /// Starts an agent on `machine` after `delay`, replacing any agent that is running there.
     pub fn power_on(&self, machine: Machine, delay: Duration) {
         let mut slots = self.lock();
         slots.boots += 1;
         let boot = slots.boots;
         let id = machine.id.clone();
         let slot = Slot { boot, booting: None, agent: None };
-        // Dropping what was there takes no lock of ours.
+        // Dropping the old slot is safe here, because its destructor does not take this lock.
         drop(slots.machines.insert(id.clone(), slot));
         let host = self.clone();
         let task = self.spawner.spawn("machine-boot", async move {
@@ -67,7 +67,7 @@ impl MachineHost {
     }
 
     fn boot(&self, boot: u64, machine: &Machine) {
-        // Not under the lock: the booter is somebody else's code.
+        // Call the launcher without holding the lock, because it is external code.
         let agent = self.booter.boot(machine);
         let mut slots = self.lock();
         if let Some(slot) = slots.machines.get_mut(&machine.id)
@@ -78,23 +78,23 @@ impl MachineHost {
         }
     }
 
-    /// Pulls the plug of a machine. Whether one was on.
+    /// Powers a machine off abruptly. Returns whether it was on.
     pub fn power_off(&self, id: &str) -> bool {
         let slot = self.lock().machines.remove(id);
         slot.is_some()
     }
 
-    /// Whether a machine is on or boots.
+    /// Returns whether a machine is running or booting.
     pub fn is_on(&self, id: &str) -> bool {
         self.lock().machines.contains_key(id)
     }
 
-    /// How many machines are on, booting ones included.
+    /// Returns the number of machines that are running or booting.
     pub fn powered(&self) -> usize {
         self.lock().machines.len()
     }
 
-    /// Pulls every plug.
+    /// Powers off all machines.
     pub fn power_off_all(&self) {
         let machines = std::mem::take(&mut self.lock().machines);
         drop(machines);

@@ -1,19 +1,18 @@
 //! Simulated machines.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | [`SimulatedCloud`] (`cloud.rs`) | which machines exist: a pure table of orders, shared with the fake cloud |
-//! | [`Ordered`], [`Terminated`], [`Filter`], [`Page`] (`answers.rs`) | what it is asked and answers |
-//! | `capacity_outages.rs` | what it does not sell at present |
-//! | [`CloudFault`] (`cloud_fault.rs`) | what is wrong with it as a whole |
-//! | `rented.rs` | one machine for all of its life |
-//! | [`CloudOptions`] (`options.rs`) | delays, capacities, what a type is |
-//! | [`Refusal`] (`refusal.rs`) | why an order is not carried out |
-//! | [`MachineHost`] (`host.rs`) | switches machines on: boots an agent in each when its boot delay is over |
-//! | [`AgentBooter`], [`AgentHandle`] (`booter.rs`) | what the host needs of an agent |
-//! | [`FakeProvider`] (`provider.rs`) | the cloud and the host as a `Provider` in this process |
+//! | [`SimulatedCloud`] (`cloud.rs`) | The pure state of all machines, shared with the fake cloud |
+//! | [`Ordered`], [`Terminated`], [`Filter`], [`Page`] (`responses.rs`) | Request and response types |
+//! | `capacity_outages.rs` | Instance types that currently have no capacity |
+//! | [`CloudFault`] (`cloud_fault.rs`) | Cloud-wide injected faults |
+//! | `machine_record.rs` | The lifetime record of one machine |
+//! | [`CloudOptions`] (`options.rs`) | Delays, capacities and instance types |
+//! | [`Refusal`] (`refusal.rs`) | Reasons for rejecting a launch request |
+//! | [`MachineHost`] (`host.rs`) | Starts an agent on each machine after its boot delay |
+//! | [`AgentLauncher`], [`AgentHandle`] (`booter.rs`) | The interface for starting and stopping agents |
+//! | [`FakeProvider`] (`provider.rs`) | An in-process `Provider` built from the cloud and the host |
 
-mod answers;
 mod booter;
 mod capacity_outages;
 mod cloud;
@@ -21,13 +20,16 @@ mod cloud_fault;
 #[cfg(test)]
 mod cloud_test;
 mod host;
+mod machine_record;
 mod options;
 mod provider;
 mod refusal;
-mod rented;
+mod responses;
 
-pub use answers::{Filter, Ordered, Page, Terminated};
-pub use booter::{AgentBooter, AgentHandle, NoAgents};
+/// The old name of [`AgentLauncher`].
+#[deprecated(since = "0.3.0", note = "renamed to `AgentLauncher`")]
+pub use booter::AgentLauncher as AgentBooter;
+pub use booter::{AgentHandle, AgentLauncher, NoAgents};
 pub use cloud::SimulatedCloud;
 pub use cloud_fault::CloudFault;
 pub use host::MachineHost;
@@ -36,3 +38,4 @@ pub use options::CloudOptions;
 pub use options::MachineIds;
 pub use provider::FakeProvider;
 pub use refusal::Refusal;
+pub use responses::{Filter, Ordered, Page, Terminated};

@@ -2,42 +2,43 @@ use std::{collections::BTreeMap, time::Duration};
 
 use crate::{InstanceType, catalogue};
 
-/// How a simulated cloud behaves.
+/// The configuration of a simulated cloud.
 #[derive(Clone, Debug)]
 pub struct CloudOptions {
-    /// From the purchase to `running`.
+    /// Time from a machine's launch until it is `running`.
     pub boot_delay: Duration,
-    /// From the termination to `terminated`.
+    /// Time from a termination request until the machine is `terminated`.
     pub shutdown_delay: Duration,
-    /// How many machines of a type can be live at once; types that are not named: without limit.
+    /// Maximum number of live machines per instance type. Types that are not listed are unlimited.
     pub capacity: BTreeMap<String, u32>,
-    /// How many machines can be live at once in all; one more is `quota_exceeded`.
+    /// Maximum total number of live machines. Further launches fail with `quota_exceeded`.
     pub quota: usize,
-    /// What can be rented, with prices.
+    /// The instance types on offer, with prices.
     pub types: Vec<InstanceType>,
-    /// Whether only `types` can be rented. If not, any other name is a machine with `default_gpu_count` GPUs.
+    /// Whether only the types in `types` can be launched. If not, any other name yields a machine
+    /// with `default_gpu_count` GPUs.
     pub known_types_only: bool,
-    /// GPUs of a type that is not in `types`.
+    /// GPU count of an instance type that is not in `types`.
     pub default_gpu_count: u32,
 }
 
-/// What a simulated cloud calls its machines.
+/// The format of a simulated cloud's machine IDs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MachineIds {
-    /// `m-` and 16 digits.
+    /// `m-` followed by 16 hex digits.
     #[default]
-    Own,
-    /// `i-` and 17 digits, as EC2 does.
+    Native,
+    /// `i-` followed by 17 hex digits, as on EC2.
     Ec2,
-    /// By the names that they are ordered under.
+    /// The launch request's key, which is also the machine's name.
     Names,
 }
 
 impl MachineIds {
-    /// The id of the machine that is ordered under `key`.
+    /// Returns the machine ID for the idempotency key `key`.
     pub(super) fn of(self, key: &str, digest: &str) -> String {
         match self {
-            Self::Own => format!("m-{digest}"),
+            Self::Native => format!("m-{digest}"),
             Self::Ec2 => format!("i-0{digest}"),
             Self::Names => key.to_owned(),
         }
@@ -58,7 +59,7 @@ impl Default for CloudOptions {
     }
 }
 
-/// The abstract types of the catalogue at made-up prices: 2 dollars an hour and GPU.
+/// Returns the catalog's abstract types, at a made-up price of 2 US dollars per GPU-hour.
 fn abstract_types() -> Vec<InstanceType> {
     catalogue::abstract_types()
         .map(|known| InstanceType {

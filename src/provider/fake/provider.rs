@@ -7,23 +7,23 @@ use async_trait::async_trait;
 use navarch_host::{Clock, Spawner};
 
 use super::{
-    answers::{Filter, Terminated},
-    booter::AgentBooter,
+    booter::AgentLauncher,
     cloud::SimulatedCloud,
     cloud_fault::CloudFault,
     host::MachineHost,
     options::CloudOptions,
+    responses::{Filter, Terminated},
 };
 use crate::{
     HostFault, InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart,
     Termination,
 };
 
-/// Simulated machines in this process, for a group of one.
+/// A provider of in-process simulated machines, for a single-replica group.
 ///
-/// They end with the process: with more replicas a failover would lose them all. A machine's id comes from
-/// its `InstanceId`, so after a restart the same order brings the same machine back; whoever owns the records
-/// asks every live one's order again.
+/// The machines disappear with the process, so a failover to another replica would lose them. A
+/// machine's ID is derived from its `InstanceId`, so after a restart the controller recreates the
+/// same machines by resending the launch request of each live instance.
 pub struct FakeProvider {
     clock: Clock,
     cloud: Mutex<SimulatedCloud>,
@@ -31,12 +31,12 @@ pub struct FakeProvider {
 }
 
 impl FakeProvider {
-    /// A cloud without machines; `booter` starts the agent of each.
+    /// Creates a provider with no machines. `booter` starts each machine's agent.
     pub fn new(
         options: CloudOptions,
         clock: Clock,
         spawner: Arc<dyn Spawner>,
-        booter: Arc<dyn AgentBooter>,
+        booter: Arc<dyn AgentLauncher>,
     ) -> Self {
         Self {
             host: MachineHost::new(clock.clone(), spawner, booter),
@@ -45,28 +45,28 @@ impl FakeProvider {
         }
     }
 
-    /// How many machines are on, booting ones included.
+    /// Returns the number of machines that are running or booting.
     pub fn powered(&self) -> usize {
         self.host.powered()
     }
 
-    /// Makes a machine disappear as if it had never been, and its agent with it.
+    /// Makes a machine disappear without a trace, and stops its agent.
     pub fn vanish(&self, provider_ref: &str) {
         self.cloud().vanish(provider_ref, self.clock.wall_ms());
         self.host.power_off(provider_ref);
     }
 
-    /// Begins or ends an outage of capacity, as [`SimulatedCloud::set_capacity_outage`].
-    pub fn set_capacity_outage(&self, instance_type: Option<&str>, dry: bool) {
-        self.cloud().set_capacity_outage(instance_type, dry);
+    /// Starts or ends a capacity outage. See [`SimulatedCloud::set_capacity_outage`].
+    pub fn set_capacity_outage(&self, instance_type: Option<&str>, is_active: bool) {
+        self.cloud().set_capacity_outage(instance_type, is_active);
     }
 
-    /// Has a fault of the whole cloud begin or end.
+    /// Sets or clears the cloud-wide fault.
     pub fn set_fault(&self, fault: Option<CloudFault>) {
         self.cloud().set_fault(fault);
     }
 
-    /// The cloud, if it answers.
+    /// Locks the cloud's state, or fails if the cloud is set to reject all requests.
     fn open(&self) -> Result<MutexGuard<'_, SimulatedCloud>, ProviderError> {
         let cloud = self.cloud();
         if cloud.has_fault(CloudFault::Refuses) {
@@ -77,8 +77,8 @@ impl FakeProvider {
 
     /// The old name of [`Self::set_capacity_outage`].
     #[deprecated(since = "0.2.0", note = "renamed to `set_capacity_outage`")]
-    pub fn set_drought(&self, instance_type: Option<&str>, dry: bool) {
-        self.set_capacity_outage(instance_type, dry);
+    pub fn set_drought(&self, instance_type: Option<&str>, is_active: bool) {
+        self.set_capacity_outage(instance_type, is_active);
     }
 
     fn cloud(&self) -> MutexGuard<'_, SimulatedCloud> {
@@ -125,7 +125,7 @@ impl Provider for FakeProvider {
         };
         let cloud = self.open()?;
         let mut machines = cloud.list(&filter, self.clock.wall_ms()).machines;
-        // As clients leave them out.
+        // Omit machines in an unknown state, as the HTTP provider does.
         machines.retain(|machine| !cloud.lists_oddly(&machine.id));
         Ok(machines)
     }
@@ -181,7 +181,7 @@ mod tests {
     #[derive(Default)]
     struct Recorder(Mutex<Vec<(String, MachineState, CancellationToken)>>);
 
-    impl AgentBooter for Recorder {
+    impl AgentLauncher for Recorder {
         fn boot(&self, machine: &Machine) -> AgentHandle {
             let stop = CancellationToken::new();
             let entry = (machine.id.clone(), machine.state, stop.clone());
@@ -196,24 +196,23 @@ mod tests {
         Order::new(id, &spec)
     }
 
-    /// Without it an agent could come up before its machine, or outlive it.
     #[tokio::test(flavor = "current_thread")]
-    async fn agents_boot_and_end_with_their_machines() {
+    async fn simulated_agents_start_and_stop_with_their_machines() {
         let time = FakeClock::new(1_000_000);
         let booted = Arc::new(Recorder::default());
         let provider = FakeProvider::new(
             CloudOptions::default(),
             Clock::fake(Arc::clone(&time)),
             SystemSpawner::current(),
-            Arc::clone(&booted) as Arc<dyn AgentBooter>,
+            Arc::clone(&booted) as Arc<dyn AgentLauncher>,
         );
         let kept = provider.order(&order("a"), 7).await.unwrap();
-        let given_back = provider.order(&order("b"), 7).await.unwrap();
+        let terminated = provider.order(&order("b"), 7).await.unwrap();
         assert_eq!(provider.order(&order("a"), 8).await.unwrap(), kept);
         assert_eq!(kept.state, MachineState::Provisioning);
         time.advance(Duration::from_millis(1_999)).await;
         assert_eq!(booted.0.lock().unwrap().len(), 0);
-        let ended = provider.terminate(&given_back.id, 7).await.unwrap();
+        let ended = provider.terminate(&terminated.id, 7).await.unwrap();
         assert_eq!(ended, Termination::Accepted);
         time.advance(Duration::from_millis(1)).await;
         {
@@ -223,7 +222,7 @@ mod tests {
             assert!(!stop.is_cancelled());
         }
         time.advance(Duration::from_secs(1)).await;
-        let ended = provider.terminate(&given_back.id, 7).await.unwrap();
+        let ended = provider.terminate(&terminated.id, 7).await.unwrap();
         assert_eq!(ended, Termination::Gone);
         assert_eq!(provider.terminate("m-0", 7).await.unwrap(), Termination::NeverExisted);
         drop(provider);

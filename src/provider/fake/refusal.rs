@@ -1,27 +1,27 @@
 use crate::ProviderError;
 
-/// Why a simulated cloud does not carry an order out. None has an effect.
+/// The reason why a simulated cloud rejected a launch request. A rejected request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// The order makes no sense.
+    /// The launch request is malformed or invalid.
     #[error("{0}")]
     Invalid(String),
-    /// The key was used before, with another body.
+    /// The idempotency key was used before with a different body.
     #[error("idempotency key {0:?} was used before with another body")]
     Mismatch(String),
-    /// As many machines of that type are live as there are.
-    #[error("all {capacity} machines of type {instance_type:?} are rented out")]
+    /// All machines of the requested type are in use.
+    #[error("all {capacity} machines of type {instance_type:?} are in use")]
     NoCapacity {
-        /// The type asked for.
+        /// The requested instance type.
         instance_type: String,
-        /// How many there are.
+        /// The cloud's capacity for that type.
         capacity: u32,
     },
-    /// Nothing of that type is sold at present.
-    #[error("type {0:?} is sold out")]
+    /// The requested type has a capacity outage.
+    #[error("type {0:?} is out of capacity")]
     SoldOut(String),
-    /// The account has as many machines as it may.
-    #[error("the account may have {0} machines, and has")]
+    /// The account has reached its machine quota.
+    #[error("the account has reached its quota of {0} machines")]
     Quota(usize),
 }
 

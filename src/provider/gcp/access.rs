@@ -18,23 +18,24 @@ use crate::{
 };
 
 const SCOPE: &str = "https://www.googleapis.com/auth/compute";
-/// Where machines of Google ask about themselves. Source: "About VM metadata", Compute Engine.
+/// URL of Google's metadata service. Source: "About VM metadata", Compute Engine.
 const METADATA: &str = "http://metadata.google.internal";
 const TOKEN_URI: &str = "https://oauth2.googleapis.com/token";
-/// A token is replaced so long before it ends.
-const EARLY: Duration = Duration::from_secs(300);
+/// How long before its expiry an access token is refreshed.
+const REFRESH_MARGIN: Duration = Duration::from_secs(300);
 
-/// Where access tokens come from.
+/// Obtains and caches Google Cloud access tokens.
 pub(super) struct Access {
     source: Source,
     last: Mutex<Option<(Instant, SecretString)>>,
 }
 
-/// A file of credentials, as Google's tools write it.
+/// The credentials used to obtain tokens, in the format of Google's credentials files.
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 enum Source {
-    /// Of a service account: it signs a request for a token. Source: "Using OAuth 2.0 for Server to Server Applications".
+    /// A service account key, which signs token requests. Source: "Using OAuth 2.0 for Server to
+    /// Server Applications".
     ServiceAccount {
         client_email: String,
         private_key: SecretString,
@@ -43,7 +44,7 @@ enum Source {
         #[serde(default)]
         project_id: String,
     },
-    /// Of a person: `gcloud auth application-default login`.
+    /// User credentials from `gcloud auth application-default login`.
     AuthorizedUser {
         client_id: String,
         client_secret: SecretString,
@@ -69,11 +70,11 @@ struct Token {
 }
 
 impl Access {
-    /// As the configuration says: `credentials: instance` asks the metadata service, and nothing else does.
+    /// Selects the credential source. The metadata service is used only with
+    /// `credentials: instance`.
     ///
     /// # Errors
-    ///
-    /// There are no credentials, with the remedy.
+    /// Fails if no credentials are found. The message explains how to provide them.
     pub(super) fn find(
         options: CloudOptions<'_>,
         environment: &Environment,
@@ -90,13 +91,17 @@ impl Access {
              the key file of a service account, or `credentials: instance` to use the account of the replica's machine",
         )?;
         let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-        let source = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
-            format!("{path} is no key file of a service account, nor one of `gcloud auth application-default login`: {error}")
-        })?;
+        let source =
+            serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
+                format!(
+                    "{path} is neither a service account key file nor a file from `gcloud auth \
+                 application-default login`: {error}"
+                )
+            })?;
         Ok(Self { source, last: Mutex::default() })
     }
 
-    /// The project that the credentials are of, if they say.
+    /// Returns the project ID in the credentials, or an empty string if they have none.
     pub(super) fn project(&self) -> &str {
         match &self.source {
             Source::ServiceAccount { project_id, .. }
@@ -105,7 +110,7 @@ impl Access {
         }
     }
 
-    /// A token that is good for a while.
+    /// Returns a valid access token, refreshing it if it is about to expire.
     pub(super) async fn token(&self, api: &CloudApi) -> Result<SecretString, ProviderError> {
         let mut last = self.last.lock().await;
         let now = api.clock.now();
@@ -139,21 +144,19 @@ impl Access {
                 api.request_to(Method::GET, url).header("Metadata-Flavor", "Google")
             }
         };
-        let reply = api.ask(request, Kind::Read).await?;
+        let reply = api.send(request, Kind::Read).await?;
         if !reply.status.is_success() {
             return Err(ProviderError::Unauthorized(format!(
-                "Google gives no access token ({}): {}",
+                "cannot get an access token from Google ({}): {}",
                 reply.status,
                 quote(&reply.body)
             )));
         }
-        // Its body is a secret, and is not repeated in a message.
+        // The response body is secret, so it must not appear in the error message.
         let token: Token = serde_json::from_slice(&reply.body).map_err(|_| {
-            ProviderError::Unanswered(
-                "the answer to a request for an access token holds none".to_owned(),
-            )
+            ProviderError::Unanswered("the token response contains no access token".to_owned())
         })?;
-        let until = now + Duration::from_secs(token.expires_in).saturating_sub(EARLY);
+        let until = now + Duration::from_secs(token.expires_in).saturating_sub(REFRESH_MARGIN);
         *last = Some((until, token.access_token.clone()));
         Ok(token.access_token)
     }
@@ -173,7 +176,8 @@ fn form(
     Ok(request.body(body.query().unwrap_or_default().to_owned()))
 }
 
-/// A JSON Web Token (RFC 7519) by which a service account asks for an access token.
+/// Builds the signed JSON Web Token (RFC 7519) with which a service account requests an access
+/// token.
 fn assertion(
     email: &str,
     key: &SecretString,

@@ -4,19 +4,22 @@ use serde_json::{Value, json};
 
 use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
 
-/// The image where the configuration names none: Ubuntu with NVIDIA's driver, which Google and Canonical keep for machines with
-/// accelerators.
+/// The default image: Ubuntu with NVIDIA's driver, maintained by Google and Canonical for machines
+/// with accelerators.
 const IMAGE: &str = "projects/ubuntu-os-accelerator-images/global/images/family/ubuntu-accelerator-2404-amd64-with-nvidia-580";
 
-/// Longest label, key and value alike. Source: "Organize resources using labels", Compute Engine.
+/// Maximum length of a label's key and of its value. Source: "Organize resources using labels",
+/// Compute Engine.
 const LABEL_LIMIT: usize = 63;
-/// Bytes of one value of a machine's metadata. Source: "About VM metadata", Compute Engine.
+/// Maximum size in bytes of one instance metadata value. Source: "About VM metadata", Compute
+/// Engine.
 const METADATA_LIMIT: usize = 256 * 1_024;
 
-/// The item of a machine's metadata that holds all labels as they are: Google's own allow few characters.
+/// The instance metadata key that stores the unmodified labels, because Google's labels allow only
+/// a few characters.
 pub(super) const LABELS_ITEM: &str = "navarch-labels";
 
-/// What the provider's configuration says of every machine.
+/// The provider's settings that apply to every Compute Engine launch.
 pub(super) struct InsertOptions {
     image: String,
     disk_gb: String,
@@ -39,17 +42,17 @@ impl InsertOptions {
         }
     }
 
-    /// The machine that an order asks for, in `zone`.
+    /// Builds the instance resource for a launch request in `zone`.
     ///
     /// # Errors
-    ///
-    /// It asks for what Google does not have.
+    /// Fails if the user data is too large or the market is unsupported.
     pub(super) fn body(&self, terms: &OrderTerms, zone: &str) -> Result<Value, ProviderError> {
         let order = &terms.spec;
         if order.user_data.len() > METADATA_LIMIT {
             let bytes = order.user_data.len();
-            let message =
-                format!("the user data has {bytes} bytes, and Google takes {METADATA_LIMIT}");
+            let message = format!(
+                "the user data has {bytes} bytes, but Google allows at most {METADATA_LIMIT}"
+            );
             return Err(ProviderError::Invalid(message));
         }
         let mut body = json!({
@@ -107,13 +110,15 @@ impl InsertOptions {
     }
 }
 
-/// Newer machines take no other disks than these. Source: "Accelerator-optimized machine family", Compute Engine.
+/// Returns the default boot disk type. Newer machine families support only Hyperdisk. Source:
+/// "Accelerator-optimized machine family", Compute Engine.
 fn disk_type(machine_type: &str) -> &'static str {
     let newer = ["a3-ultragpu", "a4", "g4"].iter().any(|family| machine_type.starts_with(family));
     if newer { "hyperdisk-balanced" } else { "pd-balanced" }
 }
 
-/// Machines with GPUs cannot be moved while they run.
+/// Returns the scheduling options for a market. GPU machines cannot be live-migrated, so they stop
+/// for host maintenance.
 fn scheduling(market: &str) -> Result<Value, ProviderError> {
     let mut scheduling = json!({ "onHostMaintenance": "TERMINATE" });
     match market {
@@ -139,7 +144,8 @@ fn scheduling(market: &str) -> Result<Value, ProviderError> {
 }
 
 fn metadata(order: &OrderSpec) -> Vec<Value> {
-    // Google keeps no named keys: names are for other clouds of the pool.
+    // Google accepts only literal `USER:KEY` entries. Key names are meant for the pool's other
+    // providers.
     let keys: Vec<_> = order.ssh_keys.iter().filter(|key| key.contains(':')).cloned().collect();
     let all_labels = serde_json::to_string(&order.labels).unwrap_or_default();
     let items = [
@@ -151,19 +157,21 @@ fn metadata(order: &OrderSpec) -> Vec<Value> {
     given.map(|(key, value)| json!({ "key": key, "value": value })).collect()
 }
 
-/// The labels by which machines are found and paid for: lower case letters, digits, `_` and `-`.
+/// Converts labels to Google's format, which allows lowercase letters, digits, `_` and `-`. They
+/// are used for filtering and billing.
 fn labels(labels: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let labels = labels.iter().map(|(key, value)| (label_key(key), label_value(value)));
     labels.filter(|(key, _)| key.starts_with(|one: char| one.is_ascii_lowercase())).collect()
 }
 
-/// What a label is called at Google.
+/// Converts a label key to Google's format.
 pub(super) fn label_key(key: &str) -> String {
     let fits = |one: char| if is_allowed(one) { one } else { '-' };
     key.to_lowercase().chars().map(fits).take(LABEL_LIMIT).collect()
 }
 
-/// A label's value; of one that does not fit, its hash, by which it is found all the same.
+/// Converts a label value to Google's format. An invalid value is replaced by its hash, so that
+/// filtering still works.
 pub fn label_value(value: &str) -> String {
     if value.len() <= LABEL_LIMIT && value.chars().all(is_allowed) {
         return value.to_owned();
@@ -181,9 +189,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a machine would be refused for a label, or not be found again by ours.
     #[test]
-    fn labels_fit_googles_rules() {
+    fn labels_are_converted_to_googles_format() {
         assert_eq!(label_key("navarch.cluster"), "navarch-cluster");
         assert_eq!(label_value("training_1"), "training_1");
         let hashed = label_value("Big Team");
@@ -191,9 +198,8 @@ mod tests {
         assert_ne!(hashed, label_value("big team"));
     }
 
-    /// Without it a machine would come at another price, or be refused for its disk.
     #[test]
-    fn an_order_becomes_a_machine() {
+    fn gcp_insert_body_has_market_reservation_disk_and_network() {
         let spec = ProviderSpec::default();
         let options = InsertOptions::new(CloudOptions(&spec));
         let order = OrderSpec { instance_type: "a4-highgpu-8g".into(), ..OrderSpec::default() };

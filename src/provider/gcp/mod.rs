@@ -1,19 +1,20 @@
-//! Google Compute Engine (provider `type: gcp`), by its REST API v1: <https://cloud.google.com/compute/docs/reference/rest/v1>.
+//! The Google Compute Engine provider (`type: gcp`). It uses REST API v1:
+//! <https://cloud.google.com/compute/docs/reference/rest/v1>.
 //!
-//! A machine is known by its name, which is our id of the order: it is the name that the machine can read, and a second one of that
-//! name cannot be made beside it.
+//! A machine is identified by its name, which is the Navarch instance ID. The machine can read its
+//! name from the metadata service, and Google rejects a second machine with the same name.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | `provider.rs` | the questions |
-//! | `operation.rs` | changes, which are accepted first and may be refused later |
-//! | `insert.rs` | from an order to a machine's description |
-//! | `wire.rs` | answers |
-//! | `conclude.rs` | from its errors to ours |
-//! | `access.rs` | access tokens: of a service account, a person, or the machine |
+//! | `provider.rs` | The provider implementation |
+//! | `operation.rs` | Waits for asynchronous operations, which can fail after being accepted |
+//! | `insert.rs` | Converts a launch request to an instance resource |
+//! | `wire.rs` | Response types |
+//! | `errors.rs` | Maps Google's errors to provider errors |
+//! | `access.rs` | Access tokens for a service account, a user or the instance |
 
 mod access;
-mod conclude;
+mod errors;
 mod insert;
 mod operation;
 mod provider;

@@ -3,7 +3,7 @@ use std::time::Duration;
 use reqwest::{Method, StatusCode};
 
 use super::{
-    conclude::{failed, refused},
+    errors::{failed, refused},
     provider::GcpProvider,
     wire::Operation,
 };
@@ -12,35 +12,34 @@ use crate::{
     call_kind::{Kind, after_acceptance},
 };
 
-/// Google says within half a minute that a zone has none.
-const PATIENCE: Duration = Duration::from_secs(60);
-const ASK_AGAIN: Duration = Duration::from_secs(2);
+/// How long to wait for an operation. Google reports a lack of capacity within about 30 seconds.
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// How far a change came.
+/// The status of a Compute Engine operation.
 pub(super) enum Progress {
-    /// It took effect.
+    /// The operation succeeded.
     Done,
-    /// Google is still at it.
+    /// The operation is still running.
     UnderWay,
 }
 
 impl GcpProvider {
-    /// Waits until a change in `zone` is over.
+    /// Waits for an operation in `zone` to finish, for up to a minute.
     ///
     /// # Errors
-    ///
-    /// It had no effect, or that is not known.
+    /// Fails if the operation failed or its status cannot be read.
     pub(super) async fn follow(
         &self,
         zone: &str,
         mut operation: Operation,
     ) -> Result<Progress, ProviderError> {
-        let until = self.api.clock.now() + PATIENCE;
+        let until = self.api.clock.now() + OPERATION_TIMEOUT;
         while operation.status != "DONE" {
             if self.api.clock.now() >= until {
                 return Ok(Progress::UnderWay);
             }
-            self.api.clock.sleep(ASK_AGAIN).await;
+            self.api.clock.sleep(POLL_INTERVAL).await;
             operation = self.poll(zone, &operation.name).await.map_err(after_acceptance)?;
         }
         let errors = operation.error.map(|error| error.errors).unwrap_or_default();
@@ -52,7 +51,7 @@ impl GcpProvider {
 
     async fn poll(&self, zone: &str, name: &str) -> Result<Operation, ProviderError> {
         let request = self.request(Method::GET, &["zones", zone, "operations", name]).await?;
-        let reply = self.ask(request, Kind::Read).await?;
+        let reply = self.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply),
             _ => Err(refused(Kind::Read, &reply)),

@@ -16,40 +16,41 @@ use uuid::Uuid;
 
 use super::{
     access::Access,
-    conclude::refused,
+    errors::refused,
     insert::{InsertOptions, label_key, label_value},
     operation::Progress,
-    wire::{Everywhere, Instance, Instances, MachineTypes, Operation, region},
+    wire::{AggregatedList, Instance, Instances, MachineTypes, Operation, region},
 };
 use crate::{
     HostFault, InstanceType, Machine, MachineState, Order, OrderTerms, Provider, ProviderError,
     Restart, Termination,
     call_kind::{Kind, after_acceptance},
-    cloud::{CloudApi, CloudOptions, LISTING_LAG, bearing, is_older, merged},
+    cloud::{CloudApi, CloudOptions, LISTING_LAG, is_older, merged, with_label},
     registry::Environment,
 };
 
 const URL: &str = "https://compute.googleapis.com";
 
-/// How long a `requestId` is remembered Google does not say.
-const OLDEST_ORDER: Duration = Duration::from_secs(3_600);
+/// Maximum age of a launch request that may be resent. Google does not document how long it keeps a
+/// `requestId`.
+const MAX_REQUEST_AGE: Duration = Duration::from_secs(3_600);
 
-/// Machines in one page: the most that Google gives.
+/// Page size for listings, which is Google's maximum.
 const PAGE: &str = "500";
-/// A listing of more pages is taken for one that never ends.
+/// Maximum number of pages per listing, as a guard against endless pagination.
 const PAGE_LIMIT: usize = 10_000;
 
-/// A project at Google Cloud.
+/// The provider for one Google Cloud project.
 pub(crate) struct GcpProvider {
     pub(super) api: CloudApi,
     access: Access,
     project: String,
     insert: InsertOptions,
     prices: BTreeMap<String, f64>,
-    /// Where machines are, by their names.
+    /// Cache of each machine's zone, by machine name.
     zones: Mutex<HashMap<String, String>>,
-    /// Where machine types are sold, by their names.
-    sold: Mutex<BTreeMap<String, Vec<String>>>,
+    /// The zones that offer each machine type, by type name.
+    zones_by_type: Mutex<BTreeMap<String, Vec<String>>>,
 }
 
 impl GcpProvider {
@@ -74,11 +75,11 @@ impl GcpProvider {
             insert: InsertOptions::new(options),
             prices: options.prices(),
             zones: Mutex::default(),
-            sold: Mutex::default(),
+            zones_by_type: Mutex::default(),
         })
     }
 
-    /// A request below the project.
+    /// Builds an authenticated request for a path under the project.
     pub(super) async fn request(
         &self,
         method: Method,
@@ -90,16 +91,17 @@ impl GcpProvider {
         Ok(self.api.request(method, &path).bearer_auth(token.expose_secret()))
     }
 
-    pub(super) async fn ask(
+    pub(super) async fn send(
         &self,
         request: RequestBuilder,
         kind: Kind,
     ) -> Result<Reply, ProviderError> {
-        self.api.ask(request, kind).await
+        self.api.send(request, kind).await
     }
 
-    /// What is in all zones; an answer that lacks one is none.
-    async fn everywhere<T: DeserializeOwned>(
+    /// Lists resources across all zones. Fails if any zone is unreachable, because the result would
+    /// be incomplete.
+    async fn list_aggregated<T: DeserializeOwned>(
         &self,
         what: &str,
         filter: &str,
@@ -112,14 +114,16 @@ impl GcpProvider {
                 query.push(("pageToken", &token));
             }
             let request = self.request(Method::GET, &["aggregated", what]).await?.query(&query);
-            let reply = self.ask(request, Kind::Read).await?;
+            let reply = self.send(request, Kind::Read).await?;
             if reply.status != StatusCode::OK {
                 return Err(refused(Kind::Read, &reply));
             }
-            let page: Everywhere<T> = Kind::Read.decode(&reply)?;
+            let page: AggregatedList<T> = Kind::Read.decode(&reply)?;
             if !page.unreachables.is_empty() {
                 let zones = page.unreachables.join(", ");
-                let message = format!("the listing lacks zones that do not answer: {zones}");
+                let message = format!(
+                    "the listing is incomplete, because these zones are unreachable: {zones}"
+                );
                 return Err(ProviderError::Unanswered(message));
             }
             found.extend(page.items.into_values());
@@ -128,11 +132,11 @@ impl GcpProvider {
                 return Ok(found);
             }
         }
-        Err(ProviderError::Unanswered("the listing does not end".to_owned()))
+        Err(ProviderError::Unanswered("the listing has too many pages".to_owned()))
     }
 
     async fn machines(&self, filter: &str) -> Result<Vec<Machine>, ProviderError> {
-        let found: Vec<Instances> = self.everywhere("instances", filter).await?;
+        let found: Vec<Instances> = self.list_aggregated("instances", filter).await?;
         let instances = found.into_iter().flat_map(|zone| zone.instances);
         let machines: Vec<_> = instances.map(|one| one.into_machine(&self.prices)).collect();
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
@@ -145,7 +149,7 @@ impl GcpProvider {
         Ok(machines.into_iter().find(|one| one.id == name))
     }
 
-    /// The zone of a machine; none: there is no such machine.
+    /// Returns a machine's zone, or `None` if the machine does not exist.
     async fn zone_of(&self, name: &str) -> Result<Option<String>, ProviderError> {
         let known = {
             let zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
@@ -159,7 +163,7 @@ impl GcpProvider {
 
     async fn read(&self, zone: &str, name: &str) -> Result<Option<Machine>, ProviderError> {
         let request = self.request(Method::GET, &["zones", zone, "instances", name]).await?;
-        let reply = self.ask(request, Kind::Read).await?;
+        let reply = self.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => {
                 let instance: Instance = Kind::Read.decode(&reply)?;
@@ -170,8 +174,14 @@ impl GcpProvider {
         }
     }
 
-    /// What an order bought that is not sent again.
-    async fn bought(&self, zone: &str, name: &str, why: &str) -> Result<Machine, ProviderError> {
+    /// Fetches the machine of a launch request without resending the request. If it is missing, the
+    /// result is ambiguous.
+    async fn find_launched(
+        &self,
+        zone: &str,
+        name: &str,
+        why: &str,
+    ) -> Result<Machine, ProviderError> {
         let found = self.read(zone, name).await;
         let found = found.map_err(|error| ProviderError::Ambiguous(format!("{why}; {error}")))?;
         found.ok_or_else(|| {
@@ -180,7 +190,7 @@ impl GcpProvider {
     }
 }
 
-/// The key of an order as Google wants it: the UUID that the order's id is made of.
+/// Converts an instance ID to the UUID that Google requires as an idempotency key.
 fn request_id(instance_id: &str) -> Uuid {
     let hex = instance_id.strip_prefix("i-").unwrap_or_default();
     Uuid::try_parse(hex).unwrap_or_else(|_| {
@@ -205,26 +215,32 @@ impl Provider for GcpProvider {
             let message = format!("zone {zone} is not in region {}", terms.spec.region);
             return Err(ProviderError::Invalid(message));
         }
-        if is_older(&order.instance_id, OLDEST_ORDER, &self.api.clock) {
-            return self.bought(zone, name, "the order is too old to be sent again").await;
+        if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.api.clock) {
+            return self.find_launched(zone, name, "the launch request is too old to resend").await;
         }
         let body = self.insert.body(&terms, zone)?;
         let request = self.request(Method::POST, &["zones", zone, "instances"]).await?;
         let id = request_id(&order.instance_id).to_string();
         let request = request.query(&[("requestId", id.as_str())]).json(&body);
-        let request = self.api.signed_off(request, session);
-        let reply = self.ask(request, Kind::Change).await?;
+        let request = self.api.with_session(request, session);
+        let reply = self.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => {}
             StatusCode::CONFLICT => {
-                return self.bought(zone, name, "a machine of that name was ordered before").await;
+                return self
+                    .find_launched(zone, name, "a machine with that name was already launched")
+                    .await;
             }
             _ => return Err(refused(Kind::Change, &reply)),
         }
         let operation: Operation = Kind::Change.decode(&reply)?;
         let machine = match self.follow(zone, operation).await {
-            Ok(Progress::Done) => self.bought(zone, name, "it was made").await?,
-            Ok(Progress::UnderWay) => self.bought(zone, name, "it is still being made").await?,
+            Ok(Progress::Done) => {
+                self.find_launched(zone, name, "the insert operation succeeded").await?
+            }
+            Ok(Progress::UnderWay) => {
+                self.find_launched(zone, name, "the insert operation is still running").await?
+            }
             // The instance may exist although its operation failed or cannot be read.
             Err(error) => {
                 let found = self.read(zone, name).await.map_err(after_acceptance)?;
@@ -241,8 +257,8 @@ impl Provider for GcpProvider {
     }
 
     fn zones(&self, instance_type: &str, wanted: &str) -> Vec<String> {
-        let sold = self.sold.lock().unwrap_or_else(PoisonError::into_inner);
-        let zones = sold.get(instance_type).into_iter().flatten();
+        let zones_by_type = self.zones_by_type.lock().unwrap_or_else(PoisonError::into_inner);
+        let zones = zones_by_type.get(instance_type).into_iter().flatten();
         zones.filter(|zone| region(zone) == wanted).cloned().collect()
     }
 
@@ -255,7 +271,7 @@ impl Provider for GcpProvider {
 
     async fn list(&self, (name, value): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
         let filter = format!("labels.{} = \"{}\"", label_key(name), label_value(value));
-        Ok(bearing(self.machines(&filter).await?, (name, value)))
+        Ok(with_label(self.machines(&filter).await?, (name, value)))
     }
 
     async fn terminate(
@@ -267,8 +283,8 @@ impl Provider for GcpProvider {
             return Ok(Termination::NeverExisted);
         };
         let path = ["zones", &zone, "instances", provider_ref];
-        let request = self.api.signed_off(self.request(Method::DELETE, &path).await?, session);
-        let reply = self.ask(request, Kind::Change).await?;
+        let request = self.api.with_session(self.request(Method::DELETE, &path).await?, session);
+        let reply = self.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => Ok(Termination::Accepted),
             StatusCode::NOT_FOUND => Ok(Termination::NeverExisted),
@@ -281,8 +297,8 @@ impl Provider for GcpProvider {
             return Ok(Restart::NeverExisted);
         };
         let path = ["zones", &zone, "instances", provider_ref, "reset"];
-        let request = self.api.signed_off(self.request(Method::POST, &path).await?, session);
-        let reply = self.ask(request, Kind::Change).await?;
+        let request = self.api.with_session(self.request(Method::POST, &path).await?, session);
+        let reply = self.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => Ok(Restart::Begun),
             StatusCode::NOT_FOUND => Ok(Restart::NeverExisted),
@@ -290,7 +306,8 @@ impl Provider for GcpProvider {
         }
     }
 
-    /// Sources: "Report faulty host", AI Hypercomputer; `instances.reportHostAsFaulty` in the discovery document.
+    /// Sources: "Report faulty host", AI Hypercomputer; `instances.reportHostAsFaulty` in the
+    /// discovery document.
     async fn repair_host(
         &self,
         provider_ref: &str,
@@ -308,9 +325,10 @@ impl Provider for GcpProvider {
         let id = request_id(&fault.id).to_string();
         let request =
             self.request(Method::POST, &path).await?.query(&[("requestId", id)]).json(&body);
-        let reply = self.ask(self.api.signed_off(request, session), Kind::Change).await?;
+        let reply = self.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
-            // The operation takes minutes, but a refusal may come as its early error.
+            // The operation takes minutes, but wait briefly, because a rejection shows up as an
+            // early operation error.
             StatusCode::OK => {
                 self.follow(&zone, Kind::Change.decode(&reply)?).await.map(|_| Restart::Begun)
             }
@@ -321,14 +339,14 @@ impl Provider for GcpProvider {
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
         let zones: Vec<MachineTypes> =
-            self.everywhere("machineTypes", "name eq \"(a|g)[0-9].*\"").await?;
+            self.list_aggregated("machineTypes", "name eq \"(a|g)[0-9].*\"").await?;
         let mut offers = Vec::new();
-        let mut sold: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut zones_by_type: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for offer in zones.into_iter().flat_map(|zone| zone.machine_types) {
-            sold.entry(offer.name.clone()).or_default().push(offer.zone().to_owned());
+            zones_by_type.entry(offer.name.clone()).or_default().push(offer.zone().to_owned());
             offers.extend(offer.offer(&self.prices));
         }
-        *self.sold.lock().unwrap_or_else(PoisonError::into_inner) = sold;
+        *self.zones_by_type.lock().unwrap_or_else(PoisonError::into_inner) = zones_by_type;
         Ok(merged(offers))
     }
 }

@@ -5,15 +5,15 @@ use serde::Deserialize;
 use super::insert::LABELS_ITEM;
 use crate::{InstanceType, Machine, MachineState, labels, timestamp};
 
-/// A page of what is in all zones.
+/// One page of an aggregated listing across all zones.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Everywhere<T> {
+pub(super) struct AggregatedList<T> {
     #[serde(default = "BTreeMap::new")]
     pub(super) items: BTreeMap<String, T>,
     #[serde(default)]
     pub(super) next_page_token: String,
-    /// Zones that did not answer.
+    /// Zones that could not be reached.
     #[serde(default)]
     pub(super) unreachables: Vec<String>,
 }
@@ -106,7 +106,8 @@ impl Instance {
             instance_type,
             region: region(&zone).to_owned(),
             zone,
-            // One that is stopped (`TERMINATED`) still costs money for its disks, and its agent is silent.
+            // A stopped instance (`TERMINATED`) counts as running, because its disks are still
+            // billed.
             state: match self.status.as_str() {
                 "PENDING" | "PROVISIONING" | "STAGING" => MachineState::Provisioning,
                 "STOPPING" | "DEPROVISIONING" => MachineState::Terminating,
@@ -130,12 +131,12 @@ impl Interface {
     }
 }
 
-/// Names come as URLs.
+/// Returns the last path segment of a resource URL, which is the resource's name.
 pub(super) fn last(url: &str) -> &str {
     url.rsplit('/').next().unwrap_or(url)
 }
 
-/// `us-east1-b` is in `us-east1`.
+/// Returns a zone's region, such as `us-east1` for `us-east1-b`.
 pub(super) fn region(zone: &str) -> &str {
     zone.rsplit_once('-').map_or(zone, |(region, _)| region)
 }
@@ -168,7 +169,7 @@ impl MachineType {
         last(&self.zone)
     }
 
-    /// As we know it, if it has GPUs.
+    /// Converts a machine type to an offer, or returns `None` if it has no GPUs.
     pub(super) fn offer(self, prices: &BTreeMap<String, f64>) -> Option<InstanceType> {
         let gpu = self.accelerators.into_iter().next()?;
         Some(InstanceType {
@@ -184,7 +185,7 @@ impl MachineType {
     }
 }
 
-/// A change under way.
+/// An asynchronous Compute Engine operation.
 #[derive(Deserialize)]
 pub(super) struct Operation {
     pub(super) name: String,
@@ -212,9 +213,8 @@ pub(super) struct Failure {
 mod tests {
     use super::*;
 
-    /// Without it machines would be read without their place, their state or the order that bought them.
     #[test]
-    fn a_machine_is_read() {
+    fn gcp_instance_json_is_parsed_into_a_machine() {
         let text = r#"{"name":"i-1","status":"TERMINATED","zone":"https://x/projects/p/zones/us-east1-b",
             "machineType":"https://x/zones/us-east1-b/machineTypes/a3-highgpu-8g","creationTimestamp":"2026-12-01T00:00:00.000-08:00",
             "networkInterfaces":[{"networkIP":"10.0.0.2","accessConfigs":[{"natIP":"192.0.2.1"}]}],

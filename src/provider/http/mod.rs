@@ -1,12 +1,12 @@
-//! A cloud that speaks the HTTP provider protocol (provider `type: http`).
+//! The provider for any cloud that implements the HTTP provider protocol (`type: http`).
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | [`HttpProvider`] (`provider.rs`) | the protocol's five questions |
-//! | [`HttpOptions`] (`options.rs`) | url, token, certificate authority, time-out |
-//! | `conclude.rs` | from an answer that is not the wished one to a `ProviderError` |
+//! | [`HttpProvider`] (`provider.rs`) | The protocol's operations |
+//! | [`HttpOptions`] (`options.rs`) | URL, token, CA file and timeout |
+//! | `errors.rs` | Maps unexpected responses to a `ProviderError` |
 
-mod conclude;
+mod errors;
 mod options;
 mod provider;
 

@@ -9,28 +9,28 @@ use rustls::{
 };
 use secrecy::SecretString;
 
-/// How long one question may take, connecting included, where [`HttpOptions::timeout`] says nothing else.
+/// Default for [`HttpOptions::timeout`], which covers one request including connection setup.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Where an HTTP provider is and how to talk to it.
+/// Connection settings for an HTTP provider.
 #[derive(Clone, Debug)]
 pub struct HttpOptions {
-    /// `http://` or `https://`, host, and optionally a port and a path that the protocol's paths follow.
+    /// The base URL: `http://` or `https://`, a host, and optionally a port and a path prefix.
     pub url: String,
-    /// Sent as `authorization: Bearer <token>`.
+    /// The token to send as `authorization: Bearer <token>`.
     pub token: Option<SecretString>,
-    /// PEM file of the only certificate authorities to trust; none: the system's.
+    /// PEM file of the CAs to trust instead of the system's. If `None`, the system's CAs are used.
     pub ca_file: Option<PathBuf>,
-    /// Who asks, for the provider's own records: the `user-agent` header.
+    /// The `user-agent` header, which identifies the caller in the provider's audit log.
     pub caller: String,
-    /// Limit of one exchange.
+    /// Timeout for one request and its response.
     pub timeout: Duration,
-    /// What the limit is measured by.
+    /// The clock that measures the timeout.
     pub clock: Clock,
 }
 
 impl HttpOptions {
-    /// Options for `url` with no token, the system's authorities and the default time-out.
+    /// Creates options for `url` with no token, the system's CAs and the default timeout.
     pub fn new(url: impl Into<String>, clock: Clock) -> Self {
         Self {
             url: url.into(),
@@ -42,7 +42,7 @@ impl HttpOptions {
         }
     }
 
-    /// The url, checked.
+    /// Parses and validates the base URL.
     pub(crate) fn base(&self) -> Result<Url, HttpOptionsError> {
         let refuse = |reason: &str| HttpOptionsError::Url {
             url: self.url.clone(),
@@ -53,7 +53,7 @@ impl HttpOptions {
             return Err(refuse("it must start with http:// or https://"));
         }
         if !url.username().is_empty() || url.password().is_some() {
-            // The message must not repeat what may be a password.
+            // This error omits the URL, because it may contain a password.
             return Err(HttpOptionsError::UrlWithCredentials);
         }
         if url.query().is_some() || url.fragment().is_some() {
@@ -62,10 +62,10 @@ impl HttpOptions {
         Ok(url)
     }
 
-    /// A client for `base`.
+    /// Builds an HTTP client with the TLS settings for `base`.
     pub(crate) fn client(&self, base: &Url) -> Result<Client, HttpOptionsError> {
         let trust = match (&self.ca_file, base.scheme()) {
-            (Some(path), "https") => Trust::Only(authorities(path)?),
+            (Some(path), "https") => Trust::Only(load_root_store(path)?),
             (None, "https") => Trust::System,
             _ => Trust::Plaintext,
         };
@@ -73,7 +73,7 @@ impl HttpOptions {
     }
 }
 
-fn authorities(path: &PathBuf) -> Result<RootCertStore, HttpOptionsError> {
+fn load_root_store(path: &PathBuf) -> Result<RootCertStore, HttpOptionsError> {
     let refuse = |reason: String| HttpOptionsError::CaFile { path: path.clone(), reason };
     let pem = fs::read(path).map_err(|error| refuse(error.to_string()))?;
     let mut roots = RootCertStore::empty();
@@ -87,32 +87,38 @@ fn authorities(path: &PathBuf) -> Result<RootCertStore, HttpOptionsError> {
     Ok(roots)
 }
 
-/// Options that no provider can be reached with.
+/// An invalid HTTP provider configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpOptionsError {
-    /// The url cannot be used.
+    /// The URL is invalid.
     #[error("url {url:?} cannot be used: {reason}; write it like https://cloud.example:8443")]
     Url {
-        /// As configured.
+        /// The URL as configured.
         url: String,
-        /// What is wrong with it.
+        /// Why the URL is invalid.
         reason: String,
     },
-    /// The url holds a user name or a password, which would enter the log.
-    #[error("the url holds a user name or password; put the token into the variable of token_env")]
+    /// The URL contains a user name or password, which would be stored in the Raft log.
+    #[error(
+        "the url contains a user name or password; put the token in the environment variable \
+         that token_env names"
+    )]
     UrlWithCredentials,
-    /// The token cannot be sent as a header.
-    #[error("the token has characters that a header cannot hold; check the variable of token_env")]
+    /// The token is not a valid HTTP header value.
+    #[error(
+        "the token contains characters that are invalid in an HTTP header; check the environment \
+         variable that token_env names"
+    )]
     Token,
-    /// The file of certificate authorities cannot be used.
+    /// The CA file cannot be read or parsed.
     #[error("ca_file {} cannot be used: {reason}", path.display())]
     CaFile {
-        /// As configured.
+        /// The configured path of the CA file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// Why the CA file is unusable.
         reason: String,
     },
-    /// The HTTP client could not be made.
-    #[error("the HTTP client could not be made: {0}")]
+    /// The HTTP client could not be created.
+    #[error("cannot create the HTTP client: {0}")]
     Client(String),
 }

@@ -19,16 +19,16 @@ use crate::{
     call_kind::{Kind, quote},
 };
 
-/// Machines asked for in one page.
+/// Number of machines requested per page.
 const PAGE_SIZE: &str = "500";
 
-/// A listing of more pages than this is taken for one that never ends.
+/// Maximum number of pages per listing, as a guard against endless pagination.
 const PAGE_LIMIT: usize = 10_000;
 
-/// Longest id of a machine, in bytes.
+/// Maximum length of a machine ID in bytes.
 const ID_LIMIT: usize = 256;
 
-/// A cloud behind a url.
+/// A provider that calls a cloud through the HTTP provider protocol.
 pub struct HttpProvider {
     client: Client,
     base: Url,
@@ -36,12 +36,12 @@ pub struct HttpProvider {
     options: HttpOptions,
 }
 
-/// A machine of a listing.
+/// An entry in a machine listing.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Listed {
     Machine(Box<Machine>),
-    /// It is not as the protocol has it, like one in a state of the cloud's own.
+    /// An entry that violates the protocol, such as a machine in a cloud-specific state.
     Odd(Value),
 }
 
@@ -53,16 +53,15 @@ struct Page {
 }
 
 impl HttpProvider {
-    /// A provider as `options` say. Connects to nothing yet.
+    /// Creates a provider without connecting to it.
     ///
     /// # Errors
-    ///
-    /// Options that cannot work, see [`HttpOptionsError`].
+    /// Returns [`HttpOptionsError`] if the options are invalid.
     pub fn new(options: HttpOptions) -> Result<Self, HttpOptionsError> {
         let base = options.base()?;
         let client = options.client(&base)?;
         if options.token.is_some() && base.scheme() == "http" && !is_loopback(&base) {
-            tracing::warn!(url = %base, "the provider's token travels in the clear; use https");
+            tracing::warn!(url = %base, "the provider's token is sent unencrypted; use https");
         }
         let authorization = match &options.token {
             Some(token) => {
@@ -79,7 +78,7 @@ impl HttpProvider {
 
     fn request(&self, method: Method, path: &[&str]) -> RequestBuilder {
         let mut url = self.base.clone();
-        // A checked base always has a path to extend.
+        // A validated base URL always accepts path segments.
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().push("v1").extend(path);
         }
@@ -90,8 +89,8 @@ impl HttpProvider {
         }
     }
 
-    /// Every call carries `navarch-session`; a read is made for no session and says 0.
-    async fn ask(
+    /// Sends a request with the `navarch-session` header, which is 0 for reads.
+    async fn send(
         &self,
         request: RequestBuilder,
         session: u64,
@@ -109,21 +108,21 @@ impl HttpProvider {
             query.push(("page_token", token));
         }
         let request = self.request(Method::GET, &["instances"]).query(&query);
-        let reply = self.ask(request, 0, Kind::Read).await?;
+        let reply = self.send(request, 0, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply),
             _ => Err(Kind::Read.refused(&reply)),
         }
     }
 
-    /// Sends a request that an adapter need not know.
-    async fn ask_optional(
+    /// Sends a request to an optional endpoint, which the cloud may not implement.
+    async fn send_optional(
         &self,
         request: RequestBuilder,
         provider_ref: &str,
         session: u64,
     ) -> Result<Restart, ProviderError> {
-        let reply = self.ask(request, session, Kind::Change).await?;
+        let reply = self.send(request, session, Kind::Change).await?;
         match reply.status {
             StatusCode::OK | StatusCode::ACCEPTED | StatusCode::NO_CONTENT => Ok(Restart::Begun),
             StatusCode::NOT_FOUND
@@ -142,14 +141,14 @@ impl Provider for HttpProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
         let key = HeaderValue::from_str(&order.instance_id).map_err(|_| {
             let id = quote(order.instance_id.as_bytes());
-            ProviderError::Invalid(format!("instance id {id:?} does not fit a header"))
+            ProviderError::Invalid(format!("instance id {id:?} is not a valid HTTP header value"))
         })?;
         let request = self
             .request(Method::POST, &["instances"])
             .header("idempotency-key", key)
             .header(CONTENT_TYPE, "application/json")
             .body(order.request_body.clone());
-        let reply = self.ask(request, session, Kind::Change).await?;
+        let reply = self.send(request, session, Kind::Change).await?;
         match reply.status {
             StatusCode::OK | StatusCode::CREATED => {
                 let machine: Machine = Kind::Change.decode(&reply)?;
@@ -164,7 +163,7 @@ impl Provider for HttpProvider {
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
         check_ref(provider_ref)?;
         let request = self.request(Method::GET, &["instances", provider_ref]);
-        let reply = self.ask(request, 0, Kind::Read).await?;
+        let reply = self.send(request, 0, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => {
                 let machine: Machine = Kind::Read.decode(&reply)?;
@@ -173,7 +172,7 @@ impl Provider for HttpProvider {
                 } else {
                     let other = quote(machine.id.as_bytes());
                     Err(ProviderError::Unanswered(format!(
-                        "asked for machine {provider_ref:?}, the answer is about {other:?}"
+                        "requested machine {provider_ref:?}, but the response is for {other:?}"
                     )))
                 }
             }
@@ -193,14 +192,16 @@ impl Provider for HttpProvider {
             for listed in page.instances {
                 let machine = match listed {
                     Listed::Machine(machine) => *machine,
-                    // The others are there all the same. What becomes of this one its record asks by name.
+                    // Skip a malformed entry instead of failing the listing. Its instance is looked
+                    // up by ID separately.
                     Listed::Odd(machine) => {
-                        tell_odd(&machine);
+                        log_malformed(&machine);
                         continue;
                     }
                 };
                 check_id(&machine, Kind::Read)?;
-                // A provider that ignores the filter must not make us touch machines of others.
+                // Filter again locally, so that a provider that ignores the filter cannot make
+                // Navarch modify foreign machines.
                 if machine.labels.get(name).is_some_and(|label| label == value) {
                     machines.insert(machine.id.clone(), machine);
                 }
@@ -212,8 +213,8 @@ impl Provider for HttpProvider {
             if !tokens.insert(token.clone()) || tokens.len() >= PAGE_LIMIT {
                 let token = quote(token.as_bytes());
                 return Err(ProviderError::Unanswered(format!(
-                    "the listing does not end: page token {token:?} came back, or more than \
-                     {PAGE_LIMIT} pages"
+                    "the listing does not end: page token {token:?} was repeated, or there are \
+                     more than {PAGE_LIMIT} pages"
                 )));
             }
         }
@@ -226,7 +227,7 @@ impl Provider for HttpProvider {
     ) -> Result<Termination, ProviderError> {
         check_ref(provider_ref)?;
         let request = self.request(Method::DELETE, &["instances", provider_ref]);
-        let reply = self.ask(request, session, Kind::Change).await?;
+        let reply = self.send(request, session, Kind::Change).await?;
         match reply.status {
             StatusCode::ACCEPTED => Ok(Termination::Accepted),
             StatusCode::NO_CONTENT => Ok(Termination::Gone),
@@ -235,11 +236,11 @@ impl Provider for HttpProvider {
         }
     }
 
-    /// An extension of the protocol: who does not know the path restarts no machines.
+    /// Uses an optional endpoint of the protocol. A cloud that lacks it does not support restarts.
     async fn restart(&self, provider_ref: &str, session: u64) -> Result<Restart, ProviderError> {
         check_ref(provider_ref)?;
         let request = self.request(Method::POST, &["instances", provider_ref, "restart"]);
-        self.ask_optional(request, provider_ref, session).await
+        self.send_optional(request, provider_ref, session).await
     }
 
     async fn repair_host(
@@ -250,7 +251,7 @@ impl Provider for HttpProvider {
     ) -> Result<Restart, ProviderError> {
         check_ref(provider_ref)?;
         let request = self.request(Method::POST, &["instances", provider_ref, "repair"]);
-        self.ask_optional(
+        self.send_optional(
             request.header("idempotency-key", &fault.id).json(fault),
             provider_ref,
             session,
@@ -260,7 +261,7 @@ impl Provider for HttpProvider {
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
         let request = self.request(Method::GET, &["instance-types"]);
-        let reply = self.ask(request, 0, Kind::Read).await?;
+        let reply = self.send(request, 0, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply),
             _ => Err(Kind::Read.refused(&reply)),
@@ -268,14 +269,10 @@ impl Provider for HttpProvider {
     }
 }
 
-fn tell_odd(machine: &Value) {
+fn log_malformed(machine: &Value) {
     let field = |name: &str| machine.get(name).map(|value| quote(value.to_string().as_bytes()));
     let (id, state) = (field("id"), field("state"));
-    tracing::warn!(
-        ?id,
-        ?state,
-        "the listing has a machine that is not of the protocol; it is left alone"
-    );
+    tracing::warn!(?id, ?state, "ignoring a listed machine that does not conform to the protocol");
 }
 
 fn is_loopback(url: &Url) -> bool {
@@ -288,24 +285,25 @@ fn is_loopback(url: &Url) -> bool {
 fn check_id(machine: &Machine, kind: Kind) -> Result<(), ProviderError> {
     usable_id(&machine.id).map_err(|reason| {
         let id = quote(machine.id.as_bytes());
-        kind.unsettled(format!("the answer holds a machine id {id:?} that {reason}"))
+        kind.unsettled(format!("the response contains a machine id {id:?} that {reason}"))
     })
 }
 
-/// An answer about another order settles nothing about ours.
+/// Checks that a launch response has the request's idempotency key. With another key, the launch's
+/// result is unknown.
 fn check_key(machine: &Machine, order: &Order) -> Result<(), ProviderError> {
     if machine.idempotency_key.is_empty() || machine.idempotency_key == order.instance_id {
         return Ok(());
     }
     Err(ProviderError::Ambiguous(format!(
-        "ordered under {:?}, the answer is machine {:?} of the order {:?}",
+        "launched with key {:?}, but the response is machine {:?} with key {:?}",
         order.instance_id,
         machine.id,
         quote(machine.idempotency_key.as_bytes())
     )))
 }
 
-/// Guards the path that an id becomes part of.
+/// Checks that a machine ID is safe to use as a URL path segment.
 fn check_ref(provider_ref: &str) -> Result<(), ProviderError> {
     usable_id(provider_ref).map_err(|reason| {
         let id = quote(provider_ref.as_bytes());
@@ -321,7 +319,7 @@ fn usable_id(id: &str) -> Result<(), &'static str> {
     } else if id.chars().any(char::is_control) {
         Err("has control characters")
     } else if id == "." || id == ".." {
-        Err("would change the path it is asked under")
+        Err("would change the request path")
     } else {
         Ok(())
     }
@@ -350,9 +348,8 @@ mod tests {
         "insufficient_capacity",
     ];
 
-    /// Without it a provider's answer could end the leader, and then the next one.
     #[test]
-    fn fuzz_answers_are_understood_or_quoted() {
+    fn fuzz_provider_responses_yield_bounded_errors_without_panic() {
         let machine = r#"{"id":"m-1","idempotency_key":"i1","state":"running","region":"eu","zone":"eu-1",
             "instance_type":"h100","price_per_hour":2.5,"labels":{"pool":"a"},"created_at":"2026-11-27T10:00:00Z"}"#;
         let page = format!(r#"{{"instances":[{machine}],"next_page_token":"x"}}"#);
@@ -368,8 +365,11 @@ mod tests {
                     date_ms: None,
                     body: body.to_vec(),
                 };
-                let said = Kind::Change.refused(&reply).to_string();
-                assert!(said.len() < 4_000 && !said.chars().any(char::is_control), "{said:?}");
+                let error_text = Kind::Change.refused(&reply).to_string();
+                assert!(
+                    error_text.len() < 4_000 && !error_text.chars().any(char::is_control),
+                    "{error_text:?}"
+                );
                 let _ = Kind::Read.decode::<Page>(&reply);
                 let _ = Kind::Read.decode::<Vec<InstanceType>>(&reply);
                 if let Ok(machine) = Kind::Change.decode::<Machine>(&reply) {

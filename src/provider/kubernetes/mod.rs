@@ -1,15 +1,17 @@
-//! Pods as machines (provider `type: kubernetes`): for clusters that rent out GPUs, like those of CoreWeave.
+//! The Kubernetes provider (`type: kubernetes`), which runs Pods as machines on GPU clusters such
+//! as CoreWeave's.
 //!
-//! A Pod has the name of its order, and the cluster refuses a second one of that name. The name of a deleted Pod is free, so that an
-//! order is asked once. Labels that Kubernetes would refuse are in an annotation, which holds all of them.
+//! A Pod is named after its instance ID, and the cluster rejects duplicate names. Deleting a Pod
+//! frees its name, so launches are not idempotent and each request is sent only once. All labels
+//! are also stored in an annotation, because Kubernetes rejects some of them as labels.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | `provider.rs` | the questions |
-//! | `pod.rs` | requests and answers |
-//! | `conclude.rs` | from its errors to ours |
+//! | `provider.rs` | The provider implementation |
+//! | `pod.rs` | Request and response types |
+//! | `errors.rs` | Maps Kubernetes errors to provider errors |
 
-mod conclude;
+mod errors;
 mod pod;
 mod provider;
 #[cfg(test)]

@@ -11,7 +11,7 @@ use crate::{
     timestamp::parse_ms,
 };
 
-/// The annotation that has all labels, as JSON.
+/// The Pod annotation that stores all labels as JSON.
 const LABELS: &str = "navarch.labels";
 const TYPE: &str = "navarch.instance-type";
 const REGION: &str = "navarch.region";
@@ -20,22 +20,22 @@ const CA: &str = "navarch.ca";
 const NODE_TYPE: &str = "node.kubernetes.io/instance-type";
 const NODE_ZONE: &str = "topology.kubernetes.io/zone";
 const GPU: &str = "nvidia.com/gpu";
-/// Longest value of a label. Source: "Labels and Selectors", documentation of Kubernetes.
+/// Maximum length of a label value. Source: "Labels and Selectors", Kubernetes documentation.
 const VALUE_LIMIT: usize = 63;
 
-/// What the configuration says of all Pods.
-pub(super) struct Usual {
+/// The provider's settings that apply to every Pod.
+pub(super) struct PodDefaults {
     pub(super) image: String,
-    /// The agents pretend to have GPUs.
+    /// Whether agents simulate GPUs instead of requesting real ones.
     pub(super) fake_gpus: bool,
-    /// Of types that are not abstract.
+    /// GPU count for instance types that are not abstract types.
     pub(super) gpu_count: u32,
-    /// By instance type: `LABEL=VALUE` of its nodes, several with commas.
+    /// The node selector for each instance type, as comma-separated `LABEL=VALUE` pairs.
     pub(super) node_selectors: BTreeMap<String, String>,
     pub(super) prices: BTreeMap<String, f64>,
 }
 
-/// Whether a label can be searched by.
+/// Returns whether `text` is a valid Kubernetes label value.
 pub(super) fn is_value(text: &str) -> bool {
     let is_end = |one: Option<char>| one.is_none_or(|one| one.is_ascii_alphanumeric());
     text.len() <= VALUE_LIMIT
@@ -44,13 +44,14 @@ pub(super) fn is_value(text: &str) -> bool {
         && is_end(text.chars().next_back())
 }
 
-impl Usual {
-    /// The body that makes a Pod.
+impl PodDefaults {
+    /// Builds the Pod manifest for a launch request.
     pub(super) fn pod(&self, order: &OrderSpec, boot: ContainerBoot) -> Value {
         let count = gpu_count(&order.instance_type, self.gpu_count);
         let ca = boot.ca.clone();
         let boot = if self.fake_gpus { boot.with_fake_gpus(count) } else { boot };
-        // Keys of pools are free text as well.
+        // Only Navarch's labels become Pod labels, because a pool's label keys may be invalid in
+        // Kubernetes.
         let ours = order
             .labels
             .iter()
@@ -77,7 +78,8 @@ impl Usual {
             (REGION, order.region.clone()),
         ]);
         if !ca.is_empty() {
-            // A Pod can read its own annotations as files, which needs no other object.
+            // Mount the CA from an annotation with the downward API, which avoids creating a
+            // separate object.
             annotations.insert(CA, ca);
             let item = json!({ "path": CA_FILE, "fieldRef": { "fieldPath": format!("metadata.annotations['{CA}']") } });
             volumes.push(json!({ "name": "ca", "downwardAPI": { "items": [item] } }));
@@ -99,18 +101,19 @@ impl Usual {
         })
     }
 
-    /// Which nodes may have it.
+    /// Returns the node selector for a launch request's instance type and zone.
     fn selector(&self, order: &OrderSpec) -> BTreeMap<String, String> {
         let kind = &order.instance_type;
         let mut selector = BTreeMap::new();
         match self.node_selectors.get(kind) {
-            Some(told) => {
-                let pairs = told.split(',').filter_map(|pair| pair.split_once('='));
+            Some(configured) => {
+                let pairs = configured.split(',').filter_map(|pair| pair.split_once('='));
                 selector.extend(
                     pairs.map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned())),
                 );
             }
-            // An abstract type says how many GPUs, and no node is called so.
+            // Only a native type can match the node label. An abstract type determines just the GPU
+            // count.
             None if abstract_type(kind).is_none() => {
                 selector.insert(NODE_TYPE.to_owned(), kind.clone());
             }
@@ -142,7 +145,7 @@ impl Usual {
                 "Succeeded" | "Failed" => MachineState::Terminated,
                 _ if pod.metadata.deletion_timestamp.is_some() => MachineState::Terminating,
                 "Pending" => MachineState::Provisioning,
-                // Of one that is unknown the node does not answer.
+                // A Pod in the `Unknown` phase, whose node is unreachable, counts as running.
                 _ => MachineState::Running,
             },
             ip: pod.status.pod_ip.filter(|ip| !ip.is_empty()),
@@ -204,24 +207,24 @@ pub(super) struct Pod {
 }
 
 impl Pod {
-    /// Whether it has a node, or ended without one.
-    pub(super) fn is_placed(&self) -> bool {
+    /// Returns whether the Pod has been scheduled to a node or has left the `Pending` phase.
+    pub(super) fn is_scheduled(&self) -> bool {
         !self.spec.node_name.is_empty() || !["", "Pending"].contains(&self.status.phase.as_str())
     }
 
-    /// Why it has none.
+    /// Returns the scheduler's explanation of why the Pod has no node.
     pub(super) fn waits_for(&self) -> &str {
         let found = self.status.conditions.iter().find(|one| one.kind == "PodScheduled");
-        found.map_or("the scheduler has not looked at it", |condition| &condition.message)
+        found.map_or("the scheduler has not processed it yet", |condition| &condition.message)
     }
 
-    /// What changes when anything of it does.
+    /// Returns the Pod's `resourceVersion`, which changes on every update.
     pub(super) fn version(&self) -> &str {
         &self.metadata.resource_version
     }
 }
 
-/// A page of a listing.
+/// One page of a Pod listing.
 #[derive(Deserialize)]
 pub(super) struct Page {
     #[serde(default)]

@@ -9,8 +9,8 @@ use secrecy::ExposeSecret as _;
 use serde_json::{Value, json};
 
 use super::{
-    conclude::refused,
-    pod::{Page, Pod, Usual, is_value},
+    errors::refused,
+    pod::{Page, Pod, PodDefaults, is_value},
 };
 use crate::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination,
@@ -20,20 +20,20 @@ use crate::{
     registry::Environment,
 };
 
-/// Pods of one page.
+/// Number of Pods requested per page.
 const PAGE: &str = "500";
-/// A listing of more pages than this is taken for one that never ends.
+/// Maximum number of pages per listing, as a guard against endless pagination.
 const PAGE_LIMIT: usize = 10_000;
-/// How long a Pod may wait for a node, where the configuration does not say it.
+/// Default time that a Pod may wait to be scheduled.
 const SCHEDULE_TIMEOUT: Duration = Duration::from_secs(120);
-const LOOK_AGAIN: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// A namespace of a cluster.
+/// The provider for one namespace of a Kubernetes cluster.
 pub(crate) struct KubernetesProvider {
     api: CloudApi,
     token: Token,
     namespace: String,
-    usual: Usual,
+    defaults: PodDefaults,
     pub(super) schedule_timeout: Duration,
 }
 
@@ -50,14 +50,14 @@ impl KubernetesProvider {
         };
         let named = [options.text("namespace"), access.namespace.trim(), "default"];
         let namespace = named.into_iter().find(|name| !name.is_empty()).unwrap_or_default();
-        let usual = Usual {
+        let defaults = PodDefaults {
             image: options.text("image").to_owned(),
             fake_gpus: options.text("gpus") == "fake",
             gpu_count: spec.gpu_count,
             node_selectors: options.map("node_selectors"),
             prices: options.prices(),
         };
-        if usual.image.is_empty() {
+        if defaults.image.is_empty() {
             return Err("it has no image; set `image` to one that starts the agent".to_owned());
         }
         let timeout = options.text("schedule_timeout").parse().map(Duration::from_millis);
@@ -65,12 +65,12 @@ impl KubernetesProvider {
             namespace: namespace.to_owned(),
             api: CloudApi::trusting(&access.server, access.trust, caller)?,
             token: access.token,
-            usual,
+            defaults,
             schedule_timeout: timeout.unwrap_or(SCHEDULE_TIMEOUT),
         })
     }
 
-    /// A request for Pods, or for the one of that name.
+    /// Builds an authenticated request for the Pod collection or, with `name`, for one Pod.
     async fn request(
         &self,
         method: Method,
@@ -89,16 +89,18 @@ impl KubernetesProvider {
 
     async fn read(&self, name: &str) -> Result<Option<Pod>, ProviderError> {
         let request = self.request(Method::GET, Some(name)).await?;
-        let reply = self.api.ask(request, Kind::Read).await?;
+        let reply = self.api.send(request, Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply).map(Some),
-            // The namespace may be missing: then nothing is known of the Pod.
+            // Check what was not found, because a 404 for the namespace does not show that the Pod
+            // is gone.
             StatusCode::NOT_FOUND if is_of_pod(&reply.body) => Ok(None),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }
 
-    /// Deletes a Pod; false: there is none, or it is not as `version` has it.
+    /// Deletes a Pod. Returns `false` if it does not exist or its resource version differs from
+    /// `version`.
     async fn delete(
         &self,
         (name, version): (&str, Option<&str>),
@@ -109,7 +111,7 @@ impl KubernetesProvider {
             options["preconditions"] = json!({ "resourceVersion": version });
         }
         let request = self.request(Method::DELETE, Some(name)).await?.json(&options);
-        let reply = self.api.ask(self.api.signed_off(request, session), Kind::Change).await?;
+        let reply = self.api.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
             StatusCode::OK | StatusCode::ACCEPTED => Ok(true),
             StatusCode::NOT_FOUND if is_of_pod(&reply.body) => Ok(false),
@@ -118,13 +120,18 @@ impl KubernetesProvider {
         }
     }
 
-    /// Waits until the Pod has a node. One that gets none in time is deleted: others may have room.
-    async fn placed(&self, name: &str, session: u64) -> Result<Machine, ProviderError> {
+    /// Waits until the Pod is scheduled. On timeout, deletes it and returns a capacity error, so
+    /// that another provider can be tried.
+    async fn wait_until_scheduled(
+        &self,
+        name: &str,
+        session: u64,
+    ) -> Result<Machine, ProviderError> {
         let until = self.api.clock.now() + self.schedule_timeout;
         loop {
             let is_late = self.api.clock.now() >= until;
             match self.read(name).await {
-                Ok(Some(pod)) if pod.is_placed() => return Ok(self.usual.machine(pod)),
+                Ok(Some(pod)) if pod.is_scheduled() => return Ok(self.defaults.machine(pod)),
                 Ok(Some(pod)) if is_late => {
                     let version = Some(pod.version()).filter(|version| !version.is_empty());
                     if self.delete((name, version), session).await.map_err(after_acceptance)? {
@@ -134,18 +141,18 @@ impl KubernetesProvider {
                 }
                 Ok(Some(_)) => {}
                 Ok(None) => {
-                    let message = "the Pod was deleted before it had a node".to_owned();
+                    let message = "the Pod was deleted before it was scheduled".to_owned();
                     return Err(ProviderError::Capacity(message));
                 }
                 Err(error) if is_late => return Err(after_acceptance(error)),
                 Err(_) => {}
             }
-            self.api.clock.sleep(LOOK_AGAIN).await;
+            self.api.clock.sleep(POLL_INTERVAL).await;
         }
     }
 }
 
-/// Whether it is the Pod that was not found.
+/// Returns whether a 404 response refers to the Pod, as opposed to its namespace.
 fn is_of_pod(body: &[u8]) -> bool {
     let status: Value = serde_json::from_slice(body).unwrap_or_default();
     status["details"]["kind"] == "pods"
@@ -156,14 +163,14 @@ impl Provider for KubernetesProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
         let spec = order.spec()?;
         let boot = ContainerBoot::read(&spec.user_data)?;
-        let request = self.request(Method::POST, None).await?.json(&self.usual.pod(&spec, boot));
-        let reply = self.api.ask(self.api.signed_off(request, session), Kind::Change).await?;
+        let request = self.request(Method::POST, None).await?.json(&self.defaults.pod(&spec, boot));
+        let reply = self.api.send(self.api.with_session(request, session), Kind::Change).await?;
         match reply.status {
-            // There is one of that name: it is this order's.
+            // A conflict means that an earlier attempt already created this Pod.
             StatusCode::CREATED | StatusCode::OK | StatusCode::CONFLICT => {}
             _ => return Err(refused(Kind::Change, &reply)),
         }
-        self.placed(&spec.name, session).await
+        self.wait_until_scheduled(&spec.name, session).await
     }
 
     fn remembers_orders(&self) -> bool {
@@ -171,7 +178,7 @@ impl Provider for KubernetesProvider {
     }
 
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
-        Ok(self.read(provider_ref).await?.map(|pod| self.usual.machine(pod)))
+        Ok(self.read(provider_ref).await?.map(|pod| self.defaults.machine(pod)))
     }
 
     async fn list(&self, (name, value): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
@@ -183,12 +190,12 @@ impl Provider for KubernetesProvider {
                 query.push(("continue", &next));
             }
             let request = self.request(Method::GET, None).await?.query(&query);
-            let reply = self.api.ask(request, Kind::Read).await?;
+            let reply = self.api.send(request, Kind::Read).await?;
             if reply.status != StatusCode::OK {
                 return Err(refused(Kind::Read, &reply));
             }
             let page: Page = Kind::Read.decode(&reply)?;
-            machines.extend(page.items.into_iter().map(|pod| self.usual.machine(pod)));
+            machines.extend(page.items.into_iter().map(|pod| self.defaults.machine(pod)));
             next = page.metadata.next;
             if next.is_empty() {
                 machines.retain(|one| one.labels.get(name).is_some_and(|label| label == value));
@@ -196,7 +203,7 @@ impl Provider for KubernetesProvider {
                 return Ok(machines);
             }
         }
-        Err(ProviderError::Unanswered("the listing does not end".to_owned()))
+        Err(ProviderError::Unanswered("the listing has too many pages".to_owned()))
     }
 
     async fn terminate(
@@ -215,6 +222,6 @@ impl Provider for KubernetesProvider {
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
-        Ok(offers(&self.usual.prices))
+        Ok(offers(&self.defaults.prices))
     }
 }

@@ -1,4 +1,4 @@
-//! Against a small API server that answers as "API Concepts" of the documentation of Kubernetes says.
+//! Tests against a mock API server that follows "API Concepts" in the Kubernetes documentation.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -25,7 +25,7 @@ use crate::{
     MachineState, Order, OrderSpec, Provider, ProviderError, Termination, container, labels,
 };
 
-/// Pods that fit; the next one gets no node.
+/// Number of Pods that the mock cluster can schedule. The next one stays pending.
 const ROOM: usize = 4;
 
 #[derive(Clone, Default)]
@@ -38,7 +38,7 @@ fn status(code: StatusCode, message: &str) -> Response {
 }
 
 impl Cluster {
-    /// Serves, and writes a kubeconfig for `token` to `path`.
+    /// Starts the mock API server and writes a kubeconfig with `token` to `path`.
     async fn serve(&self, path: &Path, token: &str) {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -58,7 +58,7 @@ impl Cluster {
     }
 
     async fn create(
-        State(own): State<Self>,
+        State(server): State<Self>,
         headers: HeaderMap,
         Json(mut pod): Json<Value>,
     ) -> Response {
@@ -66,7 +66,7 @@ impl Cluster {
             return status(StatusCode::UNAUTHORIZED, "Unauthorized");
         }
         let name = pod["metadata"]["name"].as_str().unwrap().to_owned();
-        let mut pods = own.0.lock().unwrap();
+        let mut pods = server.0.lock().unwrap();
         if pods.contains_key(&name) {
             return status(StatusCode::CONFLICT, "already exists");
         }
@@ -86,32 +86,32 @@ impl Cluster {
         (StatusCode::CREATED, Json(pod)).into_response()
     }
 
-    async fn read(State(own): State<Self>, Segments(name): Segments<String>) -> Response {
-        let pod = own.0.lock().unwrap().get(&name).cloned();
+    async fn read(State(server): State<Self>, Segments(name): Segments<String>) -> Response {
+        let pod = server.0.lock().unwrap().get(&name).cloned();
         pod.map_or_else(
             || status(StatusCode::NOT_FOUND, "not found"),
             |pod| Json(pod).into_response(),
         )
     }
 
-    async fn delete(State(own): State<Self>, Segments(name): Segments<String>) -> Response {
-        let pod = own.0.lock().unwrap().remove(&name);
+    async fn delete(State(server): State<Self>, Segments(name): Segments<String>) -> Response {
+        let pod = server.0.lock().unwrap().remove(&name);
         pod.map_or_else(
             || status(StatusCode::NOT_FOUND, "not found"),
             |pod| Json(pod).into_response(),
         )
     }
 
-    /// Two Pods a page, whatever is asked for.
+    /// Lists two Pods per page, regardless of the requested limit.
     async fn list(
-        State(own): State<Self>,
-        Query(asked): Query<HashMap<String, String>>,
+        State(server): State<Self>,
+        Query(params): Query<HashMap<String, String>>,
     ) -> Response {
-        let (key, value) = asked["labelSelector"].split_once('=').unwrap();
-        let pods = own.0.lock().unwrap();
+        let (key, value) = params["labelSelector"].split_once('=').unwrap();
+        let pods = server.0.lock().unwrap();
         let fitting: Vec<_> =
             pods.values().filter(|pod| pod["metadata"]["labels"][key] == value).collect();
-        let from = asked.get("continue").map_or(0, |next| next.parse().unwrap());
+        let from = params.get("continue").map_or(0, |next| next.parse().unwrap());
         let page: Vec<_> = fitting.iter().skip(from).take(2).collect();
         let next = if from + 2 < fitting.len() { (from + 2).to_string() } else { String::new() };
         Json(json!({ "metadata": { "continue": next }, "items": page })).into_response()
@@ -149,9 +149,8 @@ fn order(name: &str) -> Order {
     Order::new(name, &spec)
 }
 
-/// Without it a Pod would be bought twice, or looked for in the first page alone.
 #[tokio::test]
-async fn pods_are_ordered_found_and_given_back() {
+async fn pods_are_launched_once_listed_across_pages_and_terminated() {
     let folder = tempfile::tempdir().unwrap();
     let (path, cluster) = (folder.path().join("config"), Cluster::default());
     cluster.serve(&path, "secret").await;
@@ -160,13 +159,17 @@ async fn pods_are_ordered_found_and_given_back() {
         let machine = leader.order(&order(name), 1).await.unwrap();
         assert_eq!((machine.id.as_str(), machine.state), (name, MachineState::Running));
     }
-    assert_eq!(leader.order(&order("i-1"), 1).await.unwrap().id, "i-1", "it is there");
+    assert_eq!(
+        leader.order(&order("i-1"), 1).await.unwrap().id,
+        "i-1",
+        "a repeated launch should return the existing Pod"
+    );
     let none = leader.order(&order("i-5"), 1).await.unwrap_err();
     assert!(
         matches!(&none, ProviderError::Capacity(why) if why.contains("Insufficient")),
         "{none}"
     );
-    assert_eq!(leader.get("i-5").await, Ok(None), "it waits no longer");
+    assert_eq!(leader.get("i-5").await, Ok(None), "the unschedulable Pod should be deleted");
 
     let listed = provider(&path).list((labels::CLUSTER, "c-1")).await.unwrap();
     assert_eq!(listed.iter().map(|one| &one.id).collect::<Vec<_>>(), ["i-1", "i-2", "i-3", "i-4"]);
@@ -182,11 +185,12 @@ async fn pods_are_ordered_found_and_given_back() {
     check_schema(&cluster, folder.path());
 }
 
-/// By the schemas of Kubernetes itself, if `tests/peers/install.sh` has brought them.
+/// Validates a Pod against the Kubernetes schemas, if `tests/peers/install.sh` has installed the
+/// validator.
 fn check_schema(cluster: &Cluster, folder: &Path) {
     let program = navarch_testing::workspace_path("target/peers/bin/kubernetes-validate");
     if !program.exists() {
-        println!("SKIPPED: {} is not there", program.display());
+        println!("SKIPPED: {} does not exist", program.display());
         return;
     }
     let mut pod = cluster.0.lock().unwrap()["i-2"].clone();
@@ -197,9 +201,8 @@ fn check_schema(cluster: &Cluster, folder: &Path) {
     assert!(checked.status.success(), "{checked:?}");
 }
 
-/// Without it one that has to wait for a node would be given up, or waited for as long as the configuration does not say.
 #[tokio::test]
-async fn the_wait_for_a_node_is_configured() {
+async fn pod_schedule_timeout_is_read_from_the_configuration() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("config");
     Cluster::default().serve(&path, "secret").await;

@@ -1,15 +1,17 @@
-//! Lambda Cloud (provider `type: lambda`), by its API 1.10: <https://docs-api.lambda.ai/api/cloud>.
+//! The Lambda Cloud provider (`type: lambda`). It uses API version 1.10:
+//! <https://docs-api.lambda.ai/api/cloud>.
 //!
-//! It knows no idempotency keys: an order is asked once, and one without an answer is looked for by its tags. A machine cannot
-//! read its own id there, so that it is known by the name that it was ordered under.
+//! Lambda has no idempotency keys, so each launch request is sent only once. If the response is
+//! lost, the machine is found by its tags. A machine cannot read its own Lambda ID, so Navarch
+//! identifies it by the name from its launch request.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | `provider.rs` | the questions |
-//! | `wire.rs` | requests and answers |
-//! | `conclude.rs` | from its errors to ours |
+//! | `provider.rs` | The provider implementation |
+//! | `wire.rs` | Request and response types |
+//! | `errors.rs` | Maps Lambda's errors to provider errors |
 
-mod conclude;
+mod errors;
 mod provider;
 mod wire;
 

@@ -14,31 +14,31 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::{
-    conclude::refused,
+    errors::refused,
     wire::{Answer, Instance, Launch, Launched, Offer},
 };
 use crate::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError,
     Restart, Termination,
     call_kind::Kind,
-    cloud::{CloudApi, CloudOptions, bearing},
+    cloud::{CloudApi, CloudOptions, with_label},
     http::HttpOptionsError,
 };
 
 const URL: &str = "https://cloud.lambda.ai";
 
-/// One call a second, and one launch in 12 s. Source: "Rate limits" of the API's description. A little slower, since calls do not
-/// arrive as evenly as they are sent.
+/// Lambda allows one call per second and one launch per 12 s ("Rate limits" in the API
+/// specification). These rates are slightly lower, because calls arrive unevenly.
 const CALLS: CallRate = CallRate { at_once: 1, interval: Duration::from_millis(1_050) };
 const LAUNCHES: CallRate = CallRate { at_once: 1, interval: Duration::from_millis(12_250) };
 
-/// An account at Lambda.
+/// The provider for one Lambda Cloud account.
 pub(crate) struct LambdaProvider {
     api: CloudApi,
     key: SecretString,
     image: String,
     file_systems: Vec<String>,
-    /// The cloud's ids of machines, by the names under which we know them.
+    /// Cache of Lambda's machine IDs, by the name that Navarch uses as the ID.
     ids: Mutex<HashMap<String, String>>,
 }
 
@@ -64,15 +64,16 @@ impl LambdaProvider {
     }
 
     async fn read<T: DeserializeOwned>(&self, path: &[&str]) -> Result<T, ProviderError> {
-        let reply = self.api.ask(self.request(Method::GET, path), Kind::Read).await?;
+        let reply = self.api.send(self.request(Method::GET, path), Kind::Read).await?;
         data(&reply, Kind::Read)
     }
 
-    /// Every machine of the account, as we know it: one by its name, and those that bear the name of another by their own ids.
+    /// Lists all machines of the account. Each is identified by its name or, if the name is empty
+    /// or a duplicate, by its Lambda ID.
     async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let mut listed: Vec<Instance> = self.read(&["instances"]).await?;
         let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
-        // Those that are known already keep their names.
+        // Sort known machines first, so that they keep their names if there are duplicates.
         listed.sort_by_key(|one| {
             let name = one.name.as_deref().unwrap_or_default();
             (ids.get(name) != Some(&one.id), one.id.clone())
@@ -90,7 +91,7 @@ impl LambdaProvider {
         Ok(machines)
     }
 
-    /// The cloud's own id of a machine; none: it does not list it.
+    /// Returns Lambda's ID for a machine, or `None` if Lambda does not list the machine.
     async fn id_of(&self, provider_ref: &str) -> Result<Option<String>, ProviderError> {
         let known = |ids: &Mutex<HashMap<String, String>>| {
             ids.lock().unwrap_or_else(PoisonError::into_inner).get(provider_ref).cloned()
@@ -111,8 +112,8 @@ impl LambdaProvider {
     ) -> Result<Option<Reply>, ProviderError> {
         let request = self.request(Method::POST, &["instance-operations", operation]);
         let request = request.json(&json!({ "instance_ids": [id] }));
-        let request = self.api.signed_off(request, session);
-        let reply = self.api.ask(request, Kind::Change).await?;
+        let request = self.api.with_session(request, session);
+        let reply = self.api.send(request, Kind::Change).await?;
         match reply.status {
             StatusCode::OK => Ok(Some(reply)),
             StatusCode::NOT_FOUND => Ok(None),
@@ -120,7 +121,7 @@ impl LambdaProvider {
         }
     }
 
-    /// What a new machine is, as far as the order tells.
+    /// Describes a newly launched machine using only the data in its launch request.
     fn ordered(order: &Order, spec: OrderSpec) -> Machine {
         Machine {
             id: spec.name.clone(),
@@ -149,7 +150,7 @@ fn data<T: DeserializeOwned>(reply: &Reply, kind: Kind) -> Result<T, ProviderErr
     }
 }
 
-/// What the API would refuse in words of its own.
+/// Checks the settings that Lambda requires, to produce clearer errors than the API does.
 fn check(spec: &OrderSpec) -> Result<(), ProviderError> {
     if spec.region.is_empty() {
         let message = "Lambda needs a region; set it for the pool or the provider";
@@ -170,21 +171,21 @@ impl Provider for LambdaProvider {
         check(&spec)?;
         let launch = Launch::new(&spec, &self.image, &self.file_systems);
         let request = self.request(Method::POST, &["instance-operations", "launch"]).json(&launch);
-        let request = self.api.signed_off(request, session);
-        let reply = self.api.ask(request, Kind::Change).await?;
+        let request = self.api.with_session(request, session);
+        let reply = self.api.send(request, Kind::Change).await?;
         let Launched { instance_ids } = data(&reply, Kind::Change)?;
         let Some(id) = instance_ids.into_iter().next() else {
-            let message = "the launch was accepted without a machine's id".to_owned();
+            let message = "the launch was accepted, but no machine id was returned".to_owned();
             return Err(ProviderError::Ambiguous(message));
         };
         {
             let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
             ids.insert(spec.name.clone(), id.clone());
         }
-        // Its price and GPUs; it is bought whether they are told or not.
+        // Fetch the machine's price and GPUs. The launch has succeeded even if this call fails.
         self.api.clock.sleep(CALLS.interval).await;
-        let told = self.read::<Instance>(&["instances", &id]).await;
-        Ok(match told {
+        let fetched = self.read::<Instance>(&["instances", &id]).await;
+        Ok(match fetched {
             Ok(instance) => Machine {
                 idempotency_key: order.instance_id.clone(),
                 ..instance.into_machine(spec.name)
@@ -208,7 +209,7 @@ impl Provider for LambdaProvider {
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
         let Some(id) = self.id_of(provider_ref).await? else { return Ok(None) };
         let request = self.request(Method::GET, &["instances", &id]);
-        let reply = self.api.ask(request, Kind::Read).await?;
+        let reply = self.api.send(request, Kind::Read).await?;
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(None);
         }
@@ -217,7 +218,7 @@ impl Provider for LambdaProvider {
     }
 
     async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
-        Ok(bearing(self.machines().await?, label))
+        Ok(with_label(self.machines().await?, label))
     }
 
     async fn terminate(

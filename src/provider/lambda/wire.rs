@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{InstanceType, Machine, MachineState, OrderSpec, labels};
 
-/// Longest key of a tag. Source: the pattern that the API names when it refuses one.
+/// Maximum length of a tag key. Source: the pattern in the API's validation error.
 const KEY_LIMIT: usize = 55;
 
-/// Every answer that is none of an error.
+/// The envelope of a successful Lambda response.
 #[derive(Deserialize)]
 pub(super) struct Answer<T> {
     pub(super) data: T,
@@ -17,7 +17,7 @@ pub(super) struct Answer<T> {
 pub(super) struct Launch<'a> {
     region_name: &'a str,
     instance_type_name: &'a str,
-    /// Exactly one.
+    /// Lambda requires exactly one SSH key name.
     ssh_key_names: Vec<&'a String>,
     #[serde(skip_serializing_if = "<[String]>::is_empty")]
     file_system_names: &'a [String],
@@ -37,7 +37,8 @@ enum Image<'a> {
 }
 
 impl<'a> Launch<'a> {
-    /// `image` is an id, which is a UUID, or a family like `lambda-stack-24-04`; empty: the cloud's own choice.
+    /// Builds the launch body. `image` is an image UUID, a family such as `lambda-stack-24-04`, or
+    /// empty for Lambda's default.
     pub(super) fn new(order: &'a OrderSpec, image: &'a str, file_systems: &'a [String]) -> Self {
         let is_id = uuid::Uuid::try_parse(image).is_ok();
         let image = match image {
@@ -64,7 +65,8 @@ struct Tag {
     value: String,
 }
 
-/// The labels that fit a tag's key: `^[a-z][a-z0-9-:]+$`. Ours always do, with a dash for the dot.
+/// Converts labels to tags, replacing dots in keys with dashes. Keys that do not match
+/// `^[a-z][a-z0-9-:]+$` are dropped. Navarch's keys always match.
 fn tags(labels: &BTreeMap<String, String>) -> Vec<Tag> {
     let fits = |key: &str| {
         let allowed =
@@ -78,7 +80,7 @@ fn tags(labels: &BTreeMap<String, String>) -> Vec<Tag> {
     tags.filter(|tag| fits(&tag.key)).collect()
 }
 
-/// The label that a tag was made of, as far as it is ours.
+/// Converts a tag back to a label, restoring the dot in Navarch's keys.
 fn label(tag: Tag) -> (String, String) {
     let ours =
         [labels::CLUSTER, labels::POOL, labels::INSTANCE, labels::PROVIDER, labels::RESTORED];
@@ -100,7 +102,7 @@ enum Status {
     Terminating,
     Terminated,
     Preempted,
-    /// One that a later version has: the machine is paid for.
+    /// A status from a newer API version. The machine is assumed to be running and billed.
     #[serde(other)]
     Other,
 }
@@ -151,7 +153,7 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    /// As we know it: under `id`.
+    /// Converts a Lambda instance to a machine with the given `id`.
     pub(super) fn into_machine(self, id: String) -> Machine {
         let labels: BTreeMap<_, _> = self.tags.into_iter().map(label).collect();
         Machine {
@@ -206,9 +208,8 @@ impl From<Offer> for InstanceType {
 mod tests {
     use super::*;
 
-    /// Without it an order would be refused for a label, or its machine not be found again by ours.
     #[test]
-    fn labels_become_tags_that_the_api_takes() {
+    fn labels_round_trip_as_lambda_tags_and_invalid_keys_are_dropped() {
         let labels = [
             (labels::CLUSTER, "c"),
             (labels::INSTANCE, "i-1"),
@@ -225,9 +226,8 @@ mod tests {
         assert_eq!(back["team"], "ml");
     }
 
-    /// Without it an image would be asked for by the wrong field, and the order be refused.
     #[test]
-    fn an_image_is_an_id_or_a_family() {
+    fn lambda_image_is_sent_as_id_or_family_or_omitted() {
         let order = OrderSpec::default();
         let body = |image| serde_json::to_value(Launch::new(&order, image, &[])).unwrap();
         assert_eq!(body("lambda-stack-24-04")["image"]["family"], "lambda-stack-24-04");

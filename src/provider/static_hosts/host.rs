@@ -9,54 +9,55 @@ use serde::{Deserialize, Serialize};
 use super::power::ManagementController;
 use crate::{Machine, MachineState, catalogue::abstract_type};
 
-/// Who has a host.
+/// The content of a host's claim file, which identifies the instance that uses the host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Claim {
-    /// The order's id.
+    /// The instance ID of the launch request.
     #[serde(default)]
     pub(super) order: String,
     #[serde(default)]
     pub(super) claimed_at_ms: u64,
-    /// That of the leader who claimed it.
+    /// The leader session that made the claim.
     #[serde(default)]
     pub(super) session: u64,
     #[serde(default)]
     pub(super) labels: BTreeMap<String, String>,
 }
 
-/// What a host says of itself.
+/// The claim status that a host reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Told {
-    /// One that somebody wrote by hand has no order.
+pub(super) struct HostReport {
+    /// The host's current claim. A manually written claim has an empty `order`.
     pub(super) claim: Option<Claim>,
-    /// It is being given back.
+    /// Whether the host is being released.
     pub(super) leaving: bool,
-    /// Why that does not go on.
+    /// The error that is blocking the release, if any.
     pub(super) failed: Option<String>,
     pub(super) ended: Vec<Claim>,
 }
 
-impl Told {
-    /// Reads an answer; none: it is not whole. Whatever else the host's shell said is passed over.
+impl HostReport {
+    /// Parses the host script's output, or returns `None` if it is incomplete. Lines without the
+    /// `navarch` prefix are ignored.
     pub(super) fn read(answer: &str) -> Option<Self> {
-        let mut told = Self::default();
+        let mut report = Self::default();
         for line in answer.lines().filter_map(|line| line.strip_prefix("navarch ")) {
             let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
             match word {
-                "claim" => told.claim = Some(serde_json::from_str(rest).unwrap_or_default()),
-                "leaving" => told.leaving = true,
-                "failed" => told.failed = Some(rest.to_owned()),
-                "ended" => told.ended.extend(serde_json::from_str::<Claim>(rest)),
+                "claim" => report.claim = Some(serde_json::from_str(rest).unwrap_or_default()),
+                "leaving" => report.leaving = true,
+                "failed" => report.failed = Some(rest.to_owned()),
+                "ended" => report.ended.extend(serde_json::from_str::<Claim>(rest)),
                 "end" => {
-                    // It may end while it is told of.
-                    let ended = told.ended.iter().map(|one| &one.order);
+                    // The claim may have ended while the script was printing its report.
+                    let ended = report.ended.iter().map(|one| &one.order);
                     let has_ended = ended
                         .into_iter()
-                        .any(|one| told.claim.as_ref().is_some_and(|it| it.order == *one));
+                        .any(|one| report.claim.as_ref().is_some_and(|it| it.order == *one));
                     if has_ended {
-                        told.claim = None;
+                        report.claim = None;
                     }
-                    return Some(told);
+                    return Some(report);
                 }
                 _ => {}
             }
@@ -65,37 +66,38 @@ impl Told {
     }
 }
 
-/// What is known of a host.
+/// The cached result of polling a host.
 #[derive(Default)]
-pub(super) struct Known {
-    /// What it said last.
-    pub(super) told: Option<Told>,
-    /// Why it did not answer since.
-    pub(super) silence: Option<String>,
+pub(super) struct HostStatus {
+    /// The host's last status report.
+    pub(super) report: Option<HostReport>,
+    /// The error from the latest poll, if it failed.
+    pub(super) poll_error: Option<String>,
 }
 
-/// A machine of one's own.
+/// An existing host from the provider's configuration.
 pub(super) struct Host {
     pub(super) spec: StaticHost,
     pub(super) controller: Option<ManagementController>,
-    pub(super) known: Mutex<Known>,
-    /// An order of this replica is being put there.
-    pub(super) is_wanted: AtomicBool,
+    pub(super) known: Mutex<HostStatus>,
+    /// Set while this replica is claiming the host for a launch.
+    pub(super) is_reserved: AtomicBool,
 }
 
 impl Host {
-    /// Where it is, for people.
+    /// Returns the host's `address:port`, for use in messages.
     pub(super) fn name(&self) -> String {
         format!("{}:{}", self.spec.address, self.spec.ssh_port)
     }
 
-    pub(super) fn known(&self) -> MutexGuard<'_, Known> {
+    pub(super) fn known(&self) -> MutexGuard<'_, HostStatus> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn is_free(&self) -> bool {
         let known = self.known();
-        known.silence.is_none() && known.told.as_ref().is_some_and(|told| told.claim.is_none())
+        known.poll_error.is_none()
+            && known.report.as_ref().is_some_and(|report| report.claim.is_none())
     }
 
     pub(super) fn gpu_count(&self) -> u32 {
@@ -107,7 +109,7 @@ impl Host {
         abstract_type(&self.spec.instance_type).map_or("", |known| known.gpu_type).to_owned()
     }
 
-    /// The machine that an order has or had here.
+    /// Returns the machine that represents a current or past claim on this host.
     pub(super) fn machine(&self, claim: Claim, state: MachineState, region: &str) -> Machine {
         Machine {
             id: claim.order.clone(),
@@ -133,19 +135,19 @@ impl Host {
 mod tests {
     use super::*;
 
-    /// Without it half an answer could make a claimed host free.
+    /// A truncated report could make a claimed host appear free.
     #[test]
-    fn only_a_whole_answer_counts() {
+    fn host_report_is_parsed_only_if_complete() {
         let claim = r#"navarch claim {"order":"i-1","labels":{"a":"b"}}"#;
-        assert_eq!(Told::read(claim), None);
-        let whole =
-            Told::read(&format!("Welcome!\n{claim}\nnavarch leaving\nnavarch end\n")).unwrap();
+        assert_eq!(HostReport::read(claim), None);
+        let whole = HostReport::read(&format!("Welcome!\n{claim}\nnavarch leaving\nnavarch end\n"))
+            .unwrap();
         assert_eq!(whole.claim.map(|claim| claim.labels["a"].clone()).as_deref(), Some("b"));
         assert!(whole.leaving && whole.failed.is_none());
-        let by_hand = Told::read("navarch claim -\nnavarch end").unwrap();
+        let by_hand = HostReport::read("navarch claim -\nnavarch end").unwrap();
         assert_eq!(by_hand.claim, Some(Claim::default()));
         let ended =
-            Told::read(&format!("{claim}\nnavarch ended {{\"order\":\"i-1\"}}\nnavarch end"));
+            HostReport::read(&format!("{claim}\nnavarch ended {{\"order\":\"i-1\"}}\nnavarch end"));
         assert_eq!(ended.unwrap().claim, None);
     }
 }

@@ -1,24 +1,28 @@
-//! Machines of one's own (provider `type: static`): an order claims a free host, and a termination gives it back.
+//! The provider for existing hosts (`type: static`). A launch claims a free host, and a termination
+//! releases it.
 //!
-//! Who has a host is written on the host itself, in a file that is made over SSH and never over another one. So a host has one claim
-//! whatever leaders do, and a new leader finds all claims by looking. The file holds the order's id and all labels.
+//! A claim is a file on the host itself. It is created over SSH, never overwrites another claim,
+//! and holds the instance ID and all labels. A host therefore has at most one claim regardless of
+//! leader changes, and a new leader finds all claims by polling the hosts.
 //!
-//! A claimed host runs the order's user data as a program: there is no boot at which cloud-init would read it. What starts the agent
-//! is therefore a script here, with the same files and the same last step as the cloud-config of other clouds. It leaves another
-//! script that ends the agent when the host is given back.
+//! A claimed host runs the launch request's user data as a script, because there is no boot at
+//! which cloud-init would read it. The script writes the same files and runs the same installer as
+//! the cloud-config of other providers. It also leaves a script that stops the agent when the host
+//! is released.
 //!
-//! An order whose answer was lost is looked for on the host that it was sent to. A new leader does not know which one that was: if
-//! that host does not answer just then, the order claims another one. The listing shows the first claim as a machine of its own when
-//! the host is back, and the search for orphans gives it back.
+//! If a launch's response is lost, the retry checks the host that the request was sent to. A new
+//! leader does not know that host and claims another one if it is unreachable at that moment. When
+//! the first host returns, its claim is listed as a separate machine, and the orphan sweep releases
+//! it.
 //!
-//! | file | what is there |
+//! | File | Contents |
 //! |---|---|
-//! | `provider.rs` | the questions |
-//! | `rack.rs` | all hosts, and what is known of them |
-//! | `host.rs` | one host, and what it tells |
-//! | `script.rs`, `host.sh` | what a host does |
-//! | `ssh.rs` | how it is told to |
-//! | `power.rs` | its management controller, by Redfish |
+//! | `provider.rs` | The provider implementation |
+//! | `rack.rs` | The set of hosts and their cached status |
+//! | `host.rs` | One host and its status report |
+//! | `script.rs`, `host.sh` | The scripts that run on a host |
+//! | `ssh.rs` | Runs scripts over SSH |
+//! | `power.rs` | Power control through Redfish |
 
 mod host;
 mod power;

@@ -13,11 +13,13 @@ use crate::{
     registry::Environment,
 };
 
-/// Where a service has its machines. Source: Redfish Specification (DSP0266), "Resource URI patterns".
+/// Path of the Redfish systems collection. Source: Redfish Specification (DSP0266), "Resource URI
+/// patterns".
 const SYSTEMS: &str = "/redfish/v1/Systems";
 const RESET: &str = "#ComputerSystem.Reset";
 
-/// What switches a host on while it does not answer. It speaks Redfish.
+/// A Redfish client for a host's management controller (BMC), which controls power even when the
+/// host is unreachable.
 pub(super) struct ManagementController {
     api: CloudApi,
     user: String,
@@ -38,7 +40,7 @@ struct Systems {
 
 #[derive(Deserialize)]
 struct System {
-    /// `On`, `Off`, `PoweringOn` or `PoweringOff`; some do not say.
+    /// `On`, `Off`, `PoweringOn` or `PoweringOff`. Some controllers omit this field.
     #[serde(rename = "PowerState", default)]
     power: Option<String>,
     #[serde(rename = "Actions", default)]
@@ -46,7 +48,8 @@ struct System {
 }
 
 impl ManagementController {
-    /// That of `host`, if it has one.
+    /// Creates a client for the host's management controller, or returns `None` if none is
+    /// configured.
     pub(super) fn new(
         (spec, host): (&ProviderSpec, &StaticHost),
         environment: &Environment,
@@ -69,40 +72,49 @@ impl ManagementController {
         Ok(Some(Self { api, user: host.bmc_user.clone(), password: SecretString::from(password) }))
     }
 
-    /// Whether the host is switched off.
+    /// Returns whether the host is powered off.
     pub(super) async fn is_off(&self) -> Result<bool, ProviderError> {
         let (_, system) = self.system().await?;
         Ok(system.power.as_deref() == Some("Off"))
     }
 
-    /// Switches the host on.
+    /// Powers the host on.
     pub(super) async fn switch_on(&self, session: u64) -> Result<(), ProviderError> {
         self.reset(&["On", "ForceOn"], session).await
     }
 
-    /// Switches the host off and on again.
+    /// Power-cycles the host.
     pub(super) async fn restart(&self, session: u64) -> Result<(), ProviderError> {
         self.reset(&["ForceRestart", "PowerCycle"], session).await
     }
 
-    /// Asks for the first of `ways` that the host has. The power changes seconds after the answer.
-    async fn reset(&self, ways: &[&str], session: u64) -> Result<(), ProviderError> {
+    /// Requests the first of the given reset types that the host supports. The power state changes
+    /// a few seconds after the response.
+    async fn reset(&self, reset_types: &[&str], session: u64) -> Result<(), ProviderError> {
         let (url, system) = self.system().await?;
         let action = &system.actions[RESET];
         let allowed = action["ResetType@Redfish.AllowableValues"].as_array();
-        let is_allowed =
-            |way: &&&str| allowed.is_none_or(|allowed| allowed.iter().any(|one| one == **way));
-        let way = ways.iter().find(is_allowed).or(ways.first()).copied().unwrap_or_default();
+        let is_allowed = |reset_type: &&&str| {
+            allowed.is_none_or(|allowed| allowed.iter().any(|one| one == **reset_type))
+        };
+        let reset_type = reset_types
+            .iter()
+            .find(is_allowed)
+            .or(reset_types.first())
+            .copied()
+            .unwrap_or_default();
         let target = match action["target"].as_str() {
             Some(path) => self.at(path)?,
             None => self.at(&format!("{}/Actions/ComputerSystem.Reset", url.path()))?,
         };
-        let request = self.api.request_to(Method::POST, target).json(&json!({ "ResetType": way }));
-        let reply = self.ask(self.api.signed_off(request, session), Kind::Change).await?;
+        let request =
+            self.api.request_to(Method::POST, target).json(&json!({ "ResetType": reset_type }));
+        let reply = self.send(self.api.with_session(request, session), Kind::Change).await?;
         if reply.status.is_success() { Ok(()) } else { Err(refused(Kind::Change, &reply)) }
     }
 
-    /// The host. The configured address may name it, and has to where a controller has several.
+    /// Fetches the host's Redfish system resource and its URL. If the controller manages several
+    /// systems, `bmc_url` must name one.
     async fn system(&self) -> Result<(Url, System), ProviderError> {
         let named = self.api.url(&[]);
         let url = if named.path().trim_matches('/').is_empty() {
@@ -111,7 +123,8 @@ impl ManagementController {
                 [only] => self.at(&only.id)?,
                 several => {
                     return Err(ProviderError::Unauthorized(format!(
-                        "the management controller has {} machines; name one of them in bmc_url, like {}",
+                        "the management controller has {} machines; specify one of them in \
+                         bmc_url, like {}",
                         several.len(),
                         several.first().map_or(SYSTEMS, |one| one.id.as_str())
                     )));
@@ -124,10 +137,14 @@ impl ManagementController {
         Ok((url, system))
     }
 
-    /// A path of the same controller: its answers cannot send the password elsewhere.
+    /// Resolves a path on the configured controller. Absolute URLs are rejected, so that a response
+    /// cannot redirect the password to another server.
     fn at(&self, path: &str) -> Result<Url, ProviderError> {
         if !path.starts_with('/') {
-            let message = format!("the management controller names {:?}", quote(path.as_bytes()));
+            let message = format!(
+                "the management controller returned an invalid path {:?}",
+                quote(path.as_bytes())
+            );
             return Err(ProviderError::Unanswered(message));
         }
         let mut url = self.api.url(&[]);
@@ -136,14 +153,14 @@ impl ManagementController {
     }
 
     async fn read<T: DeserializeOwned>(&self, url: Url) -> Result<T, ProviderError> {
-        let reply = self.ask(self.api.request_to(Method::GET, url), Kind::Read).await?;
+        let reply = self.send(self.api.request_to(Method::GET, url), Kind::Read).await?;
         match reply.status {
             StatusCode::OK => Kind::Read.decode(&reply),
             _ => Err(refused(Kind::Read, &reply)),
         }
     }
 
-    async fn ask(
+    async fn send(
         &self,
         request: reqwest::RequestBuilder,
         kind: Kind,
@@ -152,13 +169,13 @@ impl ManagementController {
             "" => request,
             user => request.basic_auth(user, Some(self.password.expose_secret())),
         };
-        self.api.ask(request, kind).await
+        self.api.send(request, kind).await
     }
 }
 
 fn refused(kind: Kind, reply: &Reply) -> ProviderError {
     let message =
-        format!("the management controller said {}: {}", reply.status, quote(&reply.body));
+        format!("the management controller returned {}: {}", reply.status, quote(&reply.body));
     if reply.status.is_client_error() {
         ProviderError::Unauthorized(message)
     } else {

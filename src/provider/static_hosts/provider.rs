@@ -6,11 +6,11 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_host::{Clock, Instant};
-use navarch_outbound::Loss;
+use navarch_outbound::TransportError;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 
 use super::{
-    host::{Claim, Host, Known},
+    host::{Claim, Host, HostStatus},
     power::ManagementController,
     rack::{Rack, document},
     script::Action,
@@ -24,22 +24,24 @@ use crate::{
     registry::Environment,
 };
 
-/// What all hosts said counts for so long: many orders come at once, and each host is asked once for all of them.
+/// How long polled host statuses stay valid, so that a burst of launches polls each host only once.
 const RECENT: Duration = Duration::from_secs(5);
-/// How long free hosts count for offers, which nobody waits long for. Listings are more frequent, and tell as much.
+/// Maximum age of host statuses when reporting available instance types. Listings normally refresh
+/// them sooner.
 const OFFER_AGE: Duration = Duration::from_secs(600);
-/// A host answers so long after it was switched on, or not at all.
+/// Time that a host has to become reachable after it is powered on.
 const BOOT_TIME: Duration = Duration::from_secs(900);
-/// Hosts forget orders that ended after two days.
-const ORDER_AGE: Duration = Duration::from_secs(40 * 3_600);
+/// Maximum age of a launch request that may claim a host. Hosts keep records of released claims for
+/// two days.
+const MAX_REQUEST_AGE: Duration = Duration::from_secs(40 * 3_600);
 
-/// Machines of one's own.
+/// The provider for a fixed set of existing hosts.
 pub(crate) struct StaticProvider {
     rack: Rack,
     wipe_command: String,
-    /// Orders whose claim was not answered, by the host that they were sent to.
+    /// Launches whose claim got no response, mapped to the index of the target host.
     lost: Mutex<HashMap<String, usize>>,
-    /// Hosts that were switched on, with the order and when.
+    /// Hosts that were powered on for a launch, with its instance ID and the time.
     woken: Mutex<HashMap<String, (String, Instant)>>,
 }
 
@@ -52,8 +54,8 @@ impl StaticProvider {
         let options = CloudOptions(spec);
         let host = |host: &StaticHost| {
             let controller = ManagementController::new((spec, host), environment, caller)?;
-            let (known, is_wanted) = (Mutex::new(Known::default()), false.into());
-            Ok::<_, String>(Host { spec: host.clone(), controller, known, is_wanted })
+            let (known, is_reserved) = (Mutex::new(HostStatus::default()), false.into());
+            Ok::<_, String>(Host { spec: host.clone(), controller, known, is_reserved })
         };
         let hosts = spec.hosts.iter().filter(|host| !host.out_of_service);
         let user = options.text("ssh_user");
@@ -68,22 +70,23 @@ impl StaticProvider {
             ssh,
             clock: caller.1.clone(),
             region: spec.region.clone(),
-            looked: tokio::sync::Mutex::default(),
+            polled_at: tokio::sync::Mutex::default(),
             session: tokio::sync::Mutex::default(),
         };
         let wipe_command = options.text("wipe_command").to_owned();
         Ok(Self { rack, wipe_command, lost: Mutex::default(), woken: Mutex::default() })
     }
 
-    /// The hosts that the order may have.
+    /// Validates a launch request and returns the hosts that match its type and zone.
     fn fitting(&self, order: &Order, spec: &OrderSpec) -> Result<Vec<&Host>, ProviderError> {
         let is_plain = |one: u8| one.is_ascii_alphanumeric() || b"-_".contains(&one);
         if order.instance_id.is_empty() || !order.instance_id.bytes().all(is_plain) {
-            let message = format!("{:?} cannot be the name of a file", order.instance_id);
+            let message = format!("{:?} is not usable as a file name", order.instance_id);
             return Err(ProviderError::Invalid(message));
         }
         if !spec.user_data.is_empty() && !spec.user_data.starts_with("#!") {
-            let message = "the pool's user data is run as a program on hosts that are up, and has to begin with #!, like #!/bin/sh";
+            let message = "the pool's user data is executed as a script on running hosts, and has to begin \
+                 with #!, like #!/bin/sh";
             return Err(ProviderError::Invalid(message.to_owned()));
         }
         let fits = |host: &&Host| {
@@ -92,36 +95,40 @@ impl StaticProvider {
         };
         let fitting: Vec<_> = self.rack.hosts.iter().filter(fits).collect();
         if fitting.is_empty() {
-            let place = if spec.zone.is_empty() {
+            let zone_suffix = if spec.zone.is_empty() {
                 String::new()
             } else {
                 format!(" in zone {}", spec.zone)
             };
-            let message = format!("no host in service is of type {}{place}", spec.instance_type);
+            let message =
+                format!("no host in service is of type {}{zone_suffix}", spec.instance_type);
             return Err(ProviderError::Capacity(message));
         }
         Ok(fitting)
     }
 
-    /// Finds out what became of a claim without an answer.
+    /// Resolves an earlier claim attempt that got no response, by polling its host.
     async fn settle(&self, order: &str) -> Result<(), ProviderError> {
         let lost = || self.lost.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(host) = lost().get(order).and_then(|at| self.rack.hosts.get(*at)) else {
             return Ok(());
         };
-        match self.rack.tell(host, Action::Look).await {
+        match self.rack.run_action(host, Action::Status).await {
             Ok(_) => {
                 lost().remove(order);
                 Ok(())
             }
-            Err(Loss::NotSent(why) | Loss::Lost(why)) => Err(ProviderError::Ambiguous(format!(
-                "{} may have been claimed for it, and does not answer: {why}; mend it, or set out_of_service: true for it",
-                host.name()
-            ))),
+            Err(TransportError::NotSent(why) | TransportError::Lost(why)) => {
+                Err(ProviderError::Ambiguous(format!(
+                    "{} may have been claimed for this launch, and does not respond: {why}; repair \
+                 it, or set out_of_service: true for it",
+                    host.name()
+                )))
+            }
         }
     }
 
-    /// Puts the order on `host`, which may have been claimed by another one meanwhile.
+    /// Tries to claim `host` for a launch. Another launch may have claimed it first.
     async fn claim(
         &self,
         host: &Host,
@@ -136,10 +143,11 @@ impl StaticProvider {
         };
         let document = document(&claim);
         let action = Action::Claim { order, document: &document, user_data: &spec.user_data };
-        match self.rack.tell(host, action).await {
-            // One that was not reached is silent now, and another one is chosen.
-            Ok(_) | Err(Loss::NotSent(_)) => Ok(()),
-            Err(Loss::Lost(why)) => {
+        match self.rack.run_action(host, action).await {
+            // An unreachable host is marked as such, so the caller's next attempt chooses another
+            // one.
+            Ok(_) | Err(TransportError::NotSent(_)) => Ok(()),
+            Err(TransportError::Lost(why)) => {
                 let at = self.rack.hosts.iter().position(|one| std::ptr::eq(one, host));
                 let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
                 lost.extend(at.map(|at| (order.to_owned(), at)));
@@ -148,12 +156,13 @@ impl StaticProvider {
         }
     }
 
-    /// No host that answers is free: one that is off is switched on for the order. What is to be said of it.
+    /// Powers on a host for a launch when no reachable host is free. Returns the error to report: a
+    /// retryable one if a host is booting, or else a capacity error.
     async fn wake(&self, fitting: &[&Host], order: &str, session: u64) -> ProviderError {
         let now = self.rack.clock.now();
         let mut silent = 0;
         for host in fitting {
-            if host.known().silence.is_none() {
+            if host.known().poll_error.is_none() {
                 continue;
             }
             silent += 1;
@@ -173,23 +182,24 @@ impl StaticProvider {
             {
                 let mut woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
                 woken.insert(host.name(), (order.to_owned(), now));
-                return ProviderError::Unreachable(format!("{} was switched on", host.name()));
+                return ProviderError::Unreachable(format!("{} was powered on", host.name()));
             }
         }
         let (count, kind) = (fitting.len(), &fitting[0].spec.instance_type);
-        let silence = if silent == 0 { String::new() } else { format!(", {silent} do not answer") };
+        let poll_error =
+            if silent == 0 { String::new() } else { format!(", {silent} do not respond") };
         ProviderError::Capacity(format!(
-            "none of the {count} hosts of type {kind} is free{silence}"
+            "none of the {count} hosts of type {kind} is free{poll_error}"
         ))
     }
 
-    /// A host that is to be given back has to be up for that.
+    /// Powers on the machine's host if it is off, because a host must be running to be released.
     async fn wake_to_release(&self, id: &str, session: u64) -> Result<(), ProviderError> {
         let Some((host, _)) = self.rack.find(id) else { return Ok(()) };
         let Some(controller) = &host.controller else { return Ok(()) };
         if controller.is_off().await? {
             controller.switch_on(session).await?;
-            let message = format!("{} was switched on, so that it can be given back", host.name());
+            let message = format!("{} was powered on so that it can be released", host.name());
             return Err(ProviderError::Unreachable(message));
         }
         Ok(())
@@ -203,31 +213,32 @@ impl Provider for StaticProvider {
         let fitting = self.fitting(order, &spec)?;
         self.settle(id).await?;
         let mut is_fresh = self.rack.take_over(session).await;
-        self.rack.look(RECENT).await;
+        self.rack.poll_all(RECENT).await;
         if self.rack.find(id).is_some()
             && let Some((_, machine)) = self.rack.locate(id, RECENT).await?
         {
             return Ok(machine);
         }
-        // Each turn ends with one free host less, or with newer answers.
+        // The loop terminates, because each iteration uses up a free host or refreshes the statuses
+        // once.
         loop {
             if let Some((_, machine)) = self.rack.find(id) {
                 return Ok(machine);
             }
-            if is_older(id, ORDER_AGE, &self.rack.clock) {
-                let message = "it is older than what hosts remember, and is not on any of them";
+            if is_older(id, MAX_REQUEST_AGE, &self.rack.clock) {
+                let message = "the launch request is too old to resend, and no host has its claim";
                 return Err(ProviderError::Invalid(message.to_owned()));
             }
-            let Some(wanted) = self.rack.choose(&fitting, id) else {
-                // One may have been given back since the hosts were asked.
+            let Some(reservation) = self.rack.choose(&fitting, id) else {
+                // A host may have been released since the last poll.
                 if !is_fresh {
                     is_fresh = true;
-                    self.rack.look(Duration::ZERO).await;
+                    self.rack.poll_all(Duration::ZERO).await;
                     continue;
                 }
                 return Err(self.wake(&fitting, id, session).await);
             };
-            self.claim(wanted.host, (id, &spec), session).await?;
+            self.claim(reservation.host, (id, &spec), session).await?;
         }
     }
 
@@ -237,8 +248,8 @@ impl Provider for StaticProvider {
     }
 
     async fn list(&self, (name, value): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
-        self.rack.look(Duration::ZERO).await;
-        self.rack.is_whole_but_for_those_off().await?;
+        self.rack.poll_all(Duration::ZERO).await;
+        self.rack.check_running_hosts_reachable().await?;
         let machines = self.rack.machines().into_values().map(|(_, machine)| machine);
         Ok(machines.filter(|one| one.labels.get(name).is_some_and(|it| it == value)).collect())
     }
@@ -256,14 +267,15 @@ impl Provider for StaticProvider {
         if machine.state == MachineState::Terminated {
             return Ok(Termination::Gone);
         }
-        // The id of a second claim is not the order's.
+        // Use the name, because the ID of a duplicate claim differs from its instance ID.
         let order = machine.name.as_str();
         let action = Action::Release { order, wipe_command: &self.wipe_command };
-        let told = self.rack.tell(host, action).await.map_err(|loss| Kind::Change.lost(loss))?;
-        match (told.claim, told.failed) {
+        let report =
+            self.rack.run_action(host, action).await.map_err(|loss| Kind::Change.lost(loss))?;
+        match (report.claim, report.failed) {
             (Some(claim), Some(why)) if claim.order == order => {
                 Err(ProviderError::Unauthorized(format!(
-                    "{} stays claimed, because {why}; this is tried again every 10 minutes",
+                    "{} stays claimed, because {why}; the release is retried every 10 minutes",
                     host.name()
                 )))
             }
@@ -280,22 +292,23 @@ impl Provider for StaticProvider {
         if !self.may_restart() {
             return Ok(Restart::NotOffered);
         }
-        // The host of a silent agent may be silent as well: what it said last has to do.
+        // Use the cached status if possible, because the host of an unresponsive agent may be
+        // unreachable too.
         if self.rack.find(provider_ref).is_none() {
-            self.rack.look(RECENT).await;
+            self.rack.poll_all(RECENT).await;
         }
         let Some((host, _)) = self.rack.find(provider_ref) else {
-            return self.rack.is_whole().map(|()| Restart::NeverExisted);
+            return self.rack.check_all_reachable().map(|()| Restart::NeverExisted);
         };
         let Some(controller) = &host.controller else {
-            let message = format!("{} has no bmc_url, by which it could be restarted", host.name());
+            let message = format!("{} cannot be restarted, because it has no bmc_url", host.name());
             return Err(ProviderError::Unauthorized(message));
         };
         controller.restart(session).await.map(|()| Restart::Begun)
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
-        self.rack.look(OFFER_AGE).await;
+        self.rack.poll_all(OFFER_AGE).await;
         let mut types: BTreeMap<&str, InstanceType> = BTreeMap::new();
         for host in &self.rack.hosts {
             let (price, name) = (host.spec.price_per_hour, host.spec.instance_type.as_str());
@@ -310,8 +323,9 @@ impl Provider for StaticProvider {
                 available: false,
             });
             offer.price_per_hour = offer.price_per_hour.min(price);
-            // One that is off can be switched on.
-            let is_off = host.controller.is_some() && host.known().silence.is_some();
+            // An unreachable host with a management controller counts as available, because it can
+            // be powered on.
+            let is_off = host.controller.is_some() && host.known().poll_error.is_some();
             offer.available |= host.is_free() || is_off;
         }
         Ok(types.into_values().collect())

@@ -1,4 +1,4 @@
-//! Against a real sshd. Without one each test says that it was skipped.
+//! Tests against a real `sshd`. Each test is skipped if none is installed.
 
 use std::{
     collections::BTreeSet,
@@ -22,9 +22,8 @@ use crate::{MachineState, ProviderError, Restart, Termination, labels};
 
 const OURS: (&str, &str) = (labels::CLUSTER, "c-1");
 
-/// Without it two leaders would put two orders on one machine, or one order on two.
 #[tokio::test]
-async fn a_host_has_one_claim_and_an_order_one_host() {
+async fn concurrent_leaders_keep_one_claim_per_host_and_one_host_per_launch() {
     let Some(racks) = Racks::start(2).await else { return };
     let spec = racks.spec("");
     let (first, second) = (provider(&spec), provider(&spec));
@@ -34,7 +33,7 @@ async fn a_host_has_one_claim_and_an_order_one_host() {
     assert_ne!(left.ssh_port, right.ssh_port);
     assert_eq!((left.id.as_str(), left.gpu_count), ("i-1", 8));
     let again = second.order(&one, 2).await.unwrap();
-    assert_eq!(again, left, "another leader finds the claim");
+    assert_eq!(again, left, "another leader should find the existing claim");
     let none = second.order(&order("i-3"), 2).await.unwrap_err();
     assert!(matches!(none, ProviderError::Capacity(_)), "{none}");
 
@@ -53,17 +52,18 @@ async fn a_host_has_one_claim_and_an_order_one_host() {
     assert_eq!(fs::read_to_string(host.claims("stops")).unwrap(), "i-1\n");
 }
 
-/// Without it many orders at once would be put on the same host one after the other, or an agent be started twice.
 #[tokio::test]
-async fn orders_at_once_share_the_hosts() {
+async fn concurrent_launches_get_distinct_hosts_and_run_user_data_once() {
     let Some(racks) = Racks::start(3).await else { return };
     let leaders = [provider(&racks.spec("")), provider(&racks.spec(""))];
     let orders = ["i-1", "i-2", "i-3"].map(order);
-    // Both leaders ask for all of them.
-    let asked = leaders.iter().flat_map(|leader| orders.iter().map(|order| leader.order(order, 1)));
-    let machines = futures::future::try_join_all(asked).await.unwrap();
-    let places: BTreeSet<_> = machines.iter().map(|one| (one.id.clone(), one.ssh_port)).collect();
-    assert_eq!(places.len(), 3, "{places:?}");
+    // Both leaders send all three launch requests.
+    let requests =
+        leaders.iter().flat_map(|leader| orders.iter().map(|order| leader.order(order, 1)));
+    let machines = futures::future::try_join_all(requests).await.unwrap();
+    let assignments: BTreeSet<_> =
+        machines.iter().map(|one| (one.id.clone(), one.ssh_port)).collect();
+    assert_eq!(assignments.len(), 3, "{assignments:?}");
     for host in &racks.hosts {
         let runs = || fs::read_to_string(host.claims("runs")).unwrap_or_default();
         while runs().is_empty() {
@@ -73,9 +73,9 @@ async fn orders_at_once_share_the_hosts() {
     }
 }
 
-/// Without it the next user of a host would find the data of the one before.
+/// The next user of a host must not find the previous user's data.
 #[tokio::test]
-async fn a_host_that_is_not_wiped_stays_claimed() {
+async fn host_stays_claimed_until_wipe_command_succeeds() {
     let Some(racks) = Racks::start(1).await else { return };
     let leader = provider(&racks.spec("echo disk is busy; test -e wiped"));
     leader.order(&order("i-1"), 1).await.unwrap();
@@ -87,17 +87,20 @@ async fn a_host_that_is_not_wiped_stays_claimed() {
 
     let host = &racks.hosts[0];
     File::create(host.claims("wiped")).unwrap();
-    assert!(leader.terminate("i-1", 1).await.is_err(), "not at once");
+    assert!(
+        leader.terminate("i-1", 1).await.is_err(),
+        "the wipe should not be retried immediately"
+    );
     let failed = File::options().write(true).open(host.claims("failed")).unwrap();
-    #[allow(clippy::disallowed_methods, reason = "the time of a file on this machine")]
+    #[allow(clippy::disallowed_methods, reason = "file modification times use the real clock")]
     failed.set_modified(SystemTime::now() - Duration::from_secs(700)).unwrap();
     assert_eq!(leader.terminate("i-1", 1).await, Ok(Termination::Gone));
     leader.order(&order("i-2"), 1).await.unwrap();
 }
 
-/// Without it machines would be taken for gone while their hosts are cut off.
+/// Otherwise, the machines on an unreachable host would be treated as terminated.
 #[tokio::test]
-async fn a_silent_host_leaves_the_listing_incomplete() {
+async fn listing_fails_while_a_host_is_unreachable() {
     let Some(mut racks) = Racks::start(2).await else { return };
     let mut spec = racks.spec("");
     let leader = provider(&spec);
@@ -118,7 +121,7 @@ async fn a_silent_host_leaves_the_listing_incomplete() {
         );
         assert!(leader.terminate("i-1", 1).await.is_err());
     }
-    // Others are to be had all the same.
+    // Other hosts can still be claimed.
     let other = leader.order(&order("i-2"), 1).await.unwrap();
     assert_ne!(other.ssh_port, machine.ssh_port);
     spec.hosts[at].out_of_service = true;
@@ -127,15 +130,14 @@ async fn a_silent_host_leaves_the_listing_incomplete() {
     assert_eq!(without.get("i-1").await, Ok(None));
 }
 
-/// Without it the machine that serves would be given back when the first host of its order comes back.
 #[tokio::test]
-async fn of_two_hosts_of_an_order_the_later_one_counts() {
+async fn later_claim_wins_when_one_launch_claimed_two_hosts() {
     let Some(mut racks) = Racks::start(2).await else { return };
     let spec = racks.spec("");
     let first = provider(&spec).order(&order("i-1"), 1).await.unwrap();
     let at = racks.hosts.iter().position(|host| Some(host.port) == first.ssh_port).unwrap();
     racks.hosts[at].stop();
-    // A new leader cannot know that the order had a host.
+    // A new leader cannot know that this launch already claimed a host.
     let second = provider(&spec).order(&order("i-1"), 2).await.unwrap();
     assert_ne!(second.ssh_port, first.ssh_port);
     racks.hosts[at].start().await;
@@ -153,7 +155,7 @@ async fn of_two_hosts_of_an_order_the_later_one_counts() {
 
 const RESET: &str = "/redfish/v1/Systems/1/Actions/ComputerSystem.Reset";
 
-/// A management controller with one machine.
+/// A mock Redfish management controller with one system.
 #[derive(Clone, Default)]
 struct Controller(Arc<Mutex<Vec<String>>>);
 
@@ -161,17 +163,17 @@ impl Controller {
     async fn serve(&self) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let system = async |State(Self(asked)): State<Self>, headers: HeaderMap| {
-            // `navarch:secret`
+        let system = async |State(Self(requests)): State<Self>, headers: HeaderMap| {
+            // The header encodes `navarch:secret`.
             if headers.get("authorization").is_none_or(|it| it != "Basic bmF2YXJjaDpzZWNyZXQ=") {
                 return Err(StatusCode::UNAUTHORIZED);
             }
-            let power = if asked.lock().unwrap().is_empty() { "Off" } else { "On" };
+            let power = if requests.lock().unwrap().is_empty() { "Off" } else { "On" };
             let action = json!({"target": RESET, "ResetType@Redfish.AllowableValues": ["ForceOn", "ForceRestart"]});
             Ok(Json(json!({"PowerState": power, "Actions": {"#ComputerSystem.Reset": action}})))
         };
-        let act = async |State(Self(asked)): State<Self>, Json(body): Json<Value>| {
-            asked.lock().unwrap().push(body["ResetType"].as_str().unwrap().to_owned());
+        let act = async |State(Self(requests)): State<Self>, Json(body): Json<Value>| {
+            requests.lock().unwrap().push(body["ResetType"].as_str().unwrap().to_owned());
             StatusCode::NO_CONTENT
         };
         let systems = json!({"Members": [{"@odata.id": "/redfish/v1/Systems/1"}]});
@@ -185,9 +187,8 @@ impl Controller {
     }
 }
 
-/// Without it hosts that are switched off would be of no use, and a host that hangs would have to be mended by hand.
 #[tokio::test]
-async fn a_host_that_is_off_is_switched_on_for_an_order() {
+async fn redfish_powers_on_host_for_launch_and_restarts_it() {
     let Some(mut racks) = Racks::start(1).await else { return };
     racks.hosts[0].stop();
     let controller = Controller::default();
@@ -196,8 +197,12 @@ async fn a_host_that_is_off_is_switched_on_for_an_order() {
     "navarch".clone_into(&mut spec.hosts[0].bmc_user);
     "BMC".clone_into(&mut spec.hosts[0].bmc_password_env);
     let leader = provider(&spec);
-    assert_eq!(leader.list(OURS).await, Ok(Vec::new()), "nothing runs there");
-    assert!(leader.get("i-1").await.is_err(), "but something may wait there");
+    assert_eq!(
+        leader.list(OURS).await,
+        Ok(Vec::new()),
+        "a powered-off host should not fail the listing"
+    );
+    assert!(leader.get("i-1").await.is_err(), "a powered-off host may still hold a claim");
     for _ in 0..2 {
         let wait = leader.order(&order("i-1"), 1).await.unwrap_err();
         assert!(matches!(wait, ProviderError::Unreachable(_)), "{wait}");
@@ -211,14 +216,14 @@ async fn a_host_that_is_off_is_switched_on_for_an_order() {
     assert_eq!(*controller.0.lock().unwrap(), ["ForceOn", "ForceRestart"]);
 }
 
-/// What hosts said counts for some seconds.
-async fn until_up<T>(ask: impl AsyncFn() -> Result<T, ProviderError>) -> T {
+/// Retries until the host is seen as reachable, because host statuses are cached for a few seconds.
+async fn until_up<T>(attempt: impl AsyncFn() -> Result<T, ProviderError>) -> T {
     for _ in 0..100 {
-        match ask().await {
+        match attempt().await {
             Ok(answer) => return answer,
             Err(error) => assert!(matches!(error, ProviderError::Unreachable(_)), "{error}"),
         }
         Clock::system().sleep(Duration::from_millis(200)).await;
     }
-    panic!("the host does not come up");
+    panic!("the host did not come up");
 }

@@ -7,94 +7,104 @@ use std::{
 
 use futures::{StreamExt as _, future::join_all};
 use navarch_host::{Clock, Instant};
-use navarch_outbound::Loss;
+use navarch_outbound::TransportError;
 use tokio::sync::Mutex;
 
 use super::{
-    host::{Claim, Host, Told},
+    host::{Claim, Host, HostReport},
     script::Action,
     ssh::Ssh,
 };
 use crate::{Machine, MachineState, ProviderError};
 
-/// Hosts that are asked at once.
-const AT_ONCE: usize = 32;
-/// How often a new leader asks a silent host again before orders go to the others, and for how long at most.
+/// Maximum number of hosts that are polled concurrently.
+const MAX_CONCURRENT_POLLS: usize = 32;
+/// Limits on the attempts and time that a new leader spends on an unreachable host before it
+/// launches on the others.
 const TAKE_OVER_TRIES: usize = 8;
 const TAKE_OVER_TIME: Duration = Duration::from_secs(15);
-/// Hosts that a message names.
-const MOST_NAMED: usize = 3;
+/// Maximum number of hosts named in an error message.
+const MAX_HOSTS_IN_ERROR: usize = 3;
 
-/// All hosts that are in service, and what is known of them.
+/// All hosts that are in service, with their cached statuses.
 pub(super) struct Rack {
     pub(super) hosts: Vec<Host>,
     pub(super) ssh: Ssh,
     pub(super) clock: Clock,
     pub(super) region: String,
-    /// When all were asked last.
-    pub(super) looked: Mutex<Option<Instant>>,
-    /// The leader session of the last order.
+    /// When all hosts were last polled.
+    pub(super) polled_at: Mutex<Option<Instant>>,
+    /// The leader session of the most recent launch.
     pub(super) session: tokio::sync::Mutex<u64>,
 }
 
-/// A host that an order of this replica is being put on; no other one is put there meanwhile.
-pub(super) struct Wanted<'a> {
+/// A guard that reserves a host while this replica claims it, so that concurrent launches choose
+/// other hosts.
+pub(super) struct HostReservation<'a> {
     pub(super) host: &'a Host,
     flag: &'a AtomicBool,
 }
 
-impl Drop for Wanted<'_> {
+impl Drop for HostReservation<'_> {
     fn drop(&mut self) {
         self.flag.store(false, Release);
     }
 }
 
 impl Rack {
-    /// Has a host do something, and notes what it says of itself afterwards.
-    pub(super) async fn tell(&self, host: &Host, action: Action<'_>) -> Result<Told, Loss> {
-        let answer = self.ssh.run(&host.spec, &action.script()).await.and_then(|said| {
-            Told::read(&said).ok_or_else(|| Loss::Lost("its answer broke off".to_owned()))
+    /// Runs an action on a host and caches the status that the host reports.
+    pub(super) async fn run_action(
+        &self,
+        host: &Host,
+        action: Action<'_>,
+    ) -> Result<HostReport, TransportError> {
+        let answer = self.ssh.run(&host.spec, &action.script()).await.and_then(|stdout_text| {
+            HostReport::read(&stdout_text)
+                .ok_or_else(|| TransportError::Lost("its response was truncated".to_owned()))
         });
         let mut known = host.known();
         match &answer {
-            Ok(told) => (known.told, known.silence) = (Some(told.clone()), None),
-            Err(Loss::NotSent(why) | Loss::Lost(why)) => known.silence = Some(why.clone()),
+            Ok(report) => (known.report, known.poll_error) = (Some(report.clone()), None),
+            Err(TransportError::NotSent(why) | TransportError::Lost(why)) => {
+                known.poll_error = Some(why.clone())
+            }
         }
         answer
     }
 
-    /// Asks all hosts who has them, unless that is not longer ago than `since`.
-    pub(super) async fn look(&self, since: Duration) {
-        let mut looked = self.looked.lock().await;
+    /// Polls all hosts for their claims, unless the last poll is more recent than `since`.
+    pub(super) async fn poll_all(&self, since: Duration) {
+        let mut polled_at = self.polled_at.lock().await;
         let now = self.clock.now();
-        if looked.is_some_and(|at| now.since(at) < since) {
+        if polled_at.is_some_and(|at| now.since(at) < since) {
             return;
         }
         futures::stream::iter(&self.hosts)
-            .for_each_concurrent(AT_ONCE, async |host| {
-                // Its silence is noted.
-                let _ = self.tell(host, Action::Look).await;
+            .for_each_concurrent(MAX_CONCURRENT_POLLS, async |host| {
+                // The error is recorded in the host's cached status.
+                let _ = self.run_action(host, Action::Status).await;
             })
             .await;
-        *looked = Some(now);
+        *polled_at = Some(now);
     }
 
-    /// Finds the claims of earlier leaders, once in each session. Returns true if this call did. One lost answer must not hide a
-    /// claim, because its order would then get a second host.
+    /// Finds the claims of earlier leaders, once per session. Returns `true` if this call polled
+    /// the hosts. Failed polls are retried, because a missed claim would give its launch a second
+    /// host.
     pub(super) async fn take_over(&self, session: u64) -> bool {
         let mut known = self.session.lock().await;
         if *known == session {
             return false;
         }
-        self.look(Duration::ZERO).await;
+        self.poll_all(Duration::ZERO).await;
         let until = self.clock.now() + TAKE_OVER_TIME;
         futures::stream::iter(&self.hosts)
-            .for_each_concurrent(AT_ONCE, async |host| {
+            .for_each_concurrent(MAX_CONCURRENT_POLLS, async |host| {
                 for _ in 0..TAKE_OVER_TRIES {
-                    if host.known().silence.is_none() || self.clock.now() >= until {
+                    if host.known().poll_error.is_none() || self.clock.now() >= until {
                         break;
                     }
-                    let _ = self.tell(host, Action::Look).await;
+                    let _ = self.run_action(host, Action::Status).await;
                 }
             })
             .await;
@@ -102,21 +112,20 @@ impl Rack {
         true
     }
 
-    /// Whether every host has answered.
+    /// Checks that every host responded to its last poll.
     ///
     /// # Errors
-    ///
-    /// It names those that have not.
-    pub(super) fn is_whole(&self) -> Result<(), ProviderError> {
-        name_silent(&self.silent())
+    /// Fails with the names of the unreachable hosts.
+    pub(super) fn check_all_reachable(&self) -> Result<(), ProviderError> {
+        unreachable_error(&self.silent())
     }
 
-    /// The same for a listing, which may lack hosts that are off: nothing runs there. Whether a machine is gone is asked of it by name.
+    /// Checks that every host either responded to its last poll or is powered off. Listings may
+    /// omit powered-off hosts, because a machine is looked up by ID before it is treated as gone.
     ///
     /// # Errors
-    ///
-    /// It names those that are on, or may be.
-    pub(super) async fn is_whole_but_for_those_off(&self) -> Result<(), ProviderError> {
+    /// Fails with the names of the unreachable hosts that may be powered on.
+    pub(super) async fn check_running_hosts_reachable(&self) -> Result<(), ProviderError> {
         let silent = self.silent().into_iter().map(async |(host, why)| {
             let off = match &host.controller {
                 Some(controller) => controller.is_off().await == Ok(true),
@@ -125,28 +134,29 @@ impl Rack {
             (!off).then_some((host, why))
         });
         let silent: Vec<_> = join_all(silent).await.into_iter().flatten().collect();
-        name_silent(&silent)
+        unreachable_error(&silent)
     }
 
-    /// Hosts that did not answer, and why.
+    /// Returns the unreachable hosts with their errors.
     fn silent(&self) -> Vec<(&Host, String)> {
         let silent =
-            self.hosts.iter().filter_map(|host| Some((host, host.known().silence.clone()?)));
+            self.hosts.iter().filter_map(|host| Some((host, host.known().poll_error.clone()?)));
         silent.collect()
     }
 
-    /// Every machine, as its host told last, by id. Where an order has two hosts, that of the later leader counts, who could not see the
-    /// other one. That is a machine of its own, which nobody asked for.
+    /// Returns all machines by ID, based on the cached host statuses. If one launch claimed two
+    /// hosts, the later leader's claim gets the ID. The earlier claim is listed as a separate,
+    /// orphaned machine.
     pub(super) fn machines(&self) -> BTreeMap<String, (&Host, Machine)> {
         let mut claims = Vec::new();
         for host in &self.hosts {
-            let Some(told) = host.known().told.clone() else { continue };
-            let state = match told.leaving {
+            let Some(report) = host.known().report.clone() else { continue };
+            let state = match report.leaving {
                 true => MachineState::Terminating,
                 false => MachineState::Running,
             };
-            claims.extend(told.claim.map(|claim| (host, claim, state)));
-            let ended = told.ended.into_iter();
+            claims.extend(report.claim.map(|claim| (host, claim, state)));
+            let ended = report.ended.into_iter();
             claims.extend(ended.map(|claim| (host, claim, MachineState::Terminated)));
         }
         claims.retain(|(_, claim, _)| !claim.order.is_empty());
@@ -169,39 +179,45 @@ impl Rack {
         machines
     }
 
-    /// The machine of that id, as its host told last.
+    /// Returns the machine with this ID, based on the cached host statuses.
     pub(super) fn find(&self, id: &str) -> Option<(&Host, Machine)> {
         self.machines().remove(id)
     }
 
-    /// The same, as its host tells now.
+    /// Returns the machine with this ID, after polling its host.
     ///
     /// # Errors
-    ///
-    /// A host that may have it does not answer.
+    /// Fails if a host that may have the machine is unreachable.
     pub(super) async fn locate(
         &self,
         id: &str,
         since: Duration,
     ) -> Result<Option<(&Host, Machine)>, ProviderError> {
         if let Some((host, _)) = self.find(id) {
-            if let Err(Loss::NotSent(why) | Loss::Lost(why)) = self.tell(host, Action::Look).await {
-                let message = format!("{}, which has {id}, does not answer: {why}", host.name());
+            if let Err(TransportError::NotSent(why) | TransportError::Lost(why)) =
+                self.run_action(host, Action::Status).await
+            {
+                let message = format!("{}, which has {id}, does not respond: {why}", host.name());
                 return Err(ProviderError::Unanswered(message));
             }
             if let Some(found) = self.find(id) {
                 return Ok(Some(found));
             }
         }
-        self.look(since).await;
+        self.poll_all(since).await;
         match self.find(id) {
             Some(found) => Ok(Some(found)),
-            None => self.is_whole().map(|()| None),
+            None => self.check_all_reachable().map(|()| None),
         }
     }
 
-    /// A free host for `order`, the cheapest first. Of equal ones two leaders choose the same, so that they claim one host and not two.
-    pub(super) fn choose<'a>(&self, fitting: &[&'a Host], order: &str) -> Option<Wanted<'a>> {
+    /// Reserves the cheapest free host for a launch. Ties are broken by a hash of `order`, so that
+    /// two leaders choose the same host for the same launch.
+    pub(super) fn choose<'a>(
+        &self,
+        fitting: &[&'a Host],
+        order: &str,
+    ) -> Option<HostReservation<'a>> {
         let mut free: Vec<_> = fitting.iter().copied().filter(|host| host.is_free()).collect();
         let rank =
             |host: &Host| *blake3::hash(format!("{order} {}", host.name()).as_bytes()).as_bytes();
@@ -211,29 +227,32 @@ impl Rack {
         free.sort_by(|left, right| {
             by_price(left, right).then_with(|| rank(left).cmp(&rank(right)))
         });
-        let taken = free.into_iter().find(|host| !host.is_wanted.swap(true, AcqRel));
-        taken.map(|host| Wanted { host, flag: &host.is_wanted })
+        let taken = free.into_iter().find(|host| !host.is_reserved.swap(true, AcqRel));
+        taken.map(|host| HostReservation { host, flag: &host.is_reserved })
     }
 }
 
-fn name_silent(silent: &[(&Host, String)]) -> Result<(), ProviderError> {
+fn unreachable_error(silent: &[(&Host, String)]) -> Result<(), ProviderError> {
     if silent.is_empty() {
         return Ok(());
     }
-    let named =
-        silent.iter().take(MOST_NAMED).map(|(host, why)| format!("{} ({why})", host.name()));
-    let more = match silent.len().saturating_sub(MOST_NAMED) {
+    let named = silent
+        .iter()
+        .take(MAX_HOSTS_IN_ERROR)
+        .map(|(host, why)| format!("{} ({why})", host.name()));
+    let more = match silent.len().saturating_sub(MAX_HOSTS_IN_ERROR) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
     Err(ProviderError::Unanswered(format!(
-        "who has these hosts is not known, because they do not answer: {}{more}; mend them, or set out_of_service: true for them",
+        "the claims of these hosts are unknown, because they do not respond: {}{more}; repair \
+         them, or set out_of_service: true for them",
         named.collect::<Vec<_>>().join(", ")
     )))
 }
 
-/// What a host keeps of a claim.
+/// Serializes a claim for the host's claim file.
 pub(super) fn document(claim: &Claim) -> String {
-    // Texts, numbers and a map of texts always serialise.
+    // Serializing strings, numbers and a string map cannot fail.
     serde_json::to_string(claim).unwrap_or_default()
 }

@@ -7,19 +7,20 @@ use crate::user_data::{File, INSTALL_PATH};
 const HOST: &str = include_str!("host.sh");
 const STOP_AGENT: &str = include_str!("stop_agent.sh");
 
-/// What a host is to do. It tells afterwards who has it.
+/// An operation to run on a host. After each one, the host reports its claim status.
 #[derive(Clone, Copy)]
 pub(super) enum Action<'a> {
-    /// Nothing else.
-    Look,
-    /// Be of `order`, if it is free, and run the user data.
+    /// Only reports the claim status.
+    Status,
+    /// Claims the host for `order` if it is free, and runs the user data.
     Claim { order: &'a str, document: &'a str, user_data: &'a str },
-    /// End what the order began, and be free.
+    /// Stops what the launch started, runs the wipe command and frees the host.
     Release { order: &'a str, wipe_command: &'a str },
 }
 
 impl Action<'_> {
-    /// For the standard input of `sh`: what is on a command line can be read by everybody on the host.
+    /// Returns the action's script. It is passed to `sh` on standard input, because command lines
+    /// are visible to all users of the host.
     pub(super) fn script(self) -> String {
         let mut script = String::new();
         for (name, value) in self.values() {
@@ -30,7 +31,7 @@ impl Action<'_> {
 
     fn values(&self) -> Vec<(&'static str, &str)> {
         match self {
-            Self::Look => vec![("action", "look")],
+            Self::Status => vec![("action", "look")],
             Self::Claim { order, document, user_data } => vec![
                 ("action", "claim"),
                 ("order", order),
@@ -44,9 +45,10 @@ impl Action<'_> {
     }
 }
 
-/// A script that writes `files`, runs the last step of all machines, and leaves behind what ends the agent again.
+/// Returns a script that writes `files`, saves a script that stops the agent on release, and runs
+/// the agent installer.
 pub(crate) fn agent_script(files: &[File<'_>]) -> String {
-    // The agent is not root, and reads `ca.pem` in this folder.
+    // The agent does not run as root and must be able to read `ca.pem` in this directory.
     let mut script =
         "#!/bin/sh\nset -eu\nmkdir -p /etc/navarch\nchmod a+x /etc/navarch\n".to_owned();
     for (path, mode, content) in files {
@@ -64,19 +66,17 @@ mod tests {
 
     use super::*;
 
-    /// Without it a label or a pool's name could run commands on a host.
     #[test]
-    fn a_value_stays_a_value() {
+    fn shell_quoting_prevents_command_injection() {
         for text in ["", "it's", "'; touch /x; '", "$(id) `id` \\ \" \n*", "''"] {
             let script = format!("printf '%s' {}", quoted(text));
-            let said = Command::new("sh").args(["-c", &script]).output().unwrap();
-            assert_eq!(String::from_utf8(said.stdout).unwrap(), text);
+            let result = Command::new("sh").args(["-c", &script]).output().unwrap();
+            assert_eq!(String::from_utf8(result.stdout).unwrap(), text);
         }
     }
 
-    /// Without it a host would have half of an agent, or keep one that belongs to nobody.
     #[test]
-    fn the_agents_script_leaves_what_ends_it() {
+    fn agent_script_installs_files_and_leaves_a_working_stop_script() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         let (etc, log) = (path("etc").display().to_string(), path("log"));
@@ -88,7 +88,7 @@ mod tests {
             fs::write(path(name), text).unwrap();
             fs::set_permissions(path(name), fs::Permissions::from_mode(0o700)).unwrap();
         };
-        // Nothing of this machine is touched.
+        // Redirect paths and stub `systemctl`, so that the test does not modify this machine.
         program("start", &agent_script(&files).replace("/etc/navarch", &etc));
         program("systemctl", "#!/bin/sh\necho \"$@\" >>\"$LOG\"\n");
         let run = |name: &str| {
@@ -107,7 +107,7 @@ mod tests {
         assert_eq!(fs::metadata(&environment).unwrap().permissions().mode() & 0o777, 0o600);
         run("stop");
         assert!(!environment.exists());
-        let told = "installed\ndisable --now navarch-agent\nclean --what=state navarch-agent\n";
-        assert_eq!(fs::read_to_string(log).unwrap(), told);
+        let report = "installed\ndisable --now navarch-agent\nclean --what=state navarch-agent\n";
+        assert_eq!(fs::read_to_string(log).unwrap(), report);
     }
 }

@@ -6,60 +6,69 @@ use std::{
 };
 
 use navarch_host::{Clock, run_program};
-use navarch_outbound::Loss;
+use navarch_outbound::TransportError;
 use navarch_proto::fleet::StaticHost;
 use tokio::process::Command;
 
 use crate::call_kind::quote;
 
-/// How long a host may take, connecting included.
+/// Timeout for one SSH command, including connection setup.
 const LIMIT: Duration = Duration::from_secs(60);
-/// What is read of a host's answer: one claim, and those that ended in two days.
+/// Maximum size of a host's output in bytes. It holds the current claim and the claims released in
+/// the last two days.
 const ANSWER_LIMIT: usize = 1024 * 1024;
 
-/// A killed client leaves the command running, so that the host limits it as well. Whoever may not write the folder of claims is
-/// `root` by `sudo`.
+/// The remote command. It has its own timeout, because killing the SSH client does not stop it. A
+/// non-root user runs it with `sudo`, unless `NAVARCH_CLAIMS` overrides the claims directory.
 const REMOTE: &str = r#"sh -c 'exec $([ "$(id -u)" = 0 ] || [ -n "$NAVARCH_CLAIMS" ] || echo sudo -n) timeout -s KILL 50 sh -s'"#;
 
-/// Said here as soon as the host has let us in: what fails before that had no effect.
+/// Marker that the SSH client prints after authenticating. A failure before this marker had no
+/// effect on the host.
 const CONNECTED: &str = "navarch connected";
 
-/// The system's SSH client.
+/// Runs scripts on hosts with the system's SSH client.
 pub(super) struct Ssh {
     pub(super) user: String,
-    /// Empty: those that the client finds by itself.
+    /// Path of the private key. If empty, the client's default keys are used.
     pub(super) key: String,
-    /// Hosts that are not in this file are not talked to. Empty: a host's key is kept at first contact, where the client keeps them.
+    /// Path of the known hosts file. Hosts that are not in it are rejected. If empty, a host's key
+    /// is trusted on first use and stored in the client's default file.
     pub(super) known_hosts: String,
     pub(super) clock: Clock,
 }
 
 impl Ssh {
-    /// Runs `script` on the host, and hands on what it said.
-    pub(super) async fn run(&self, host: &StaticHost, script: &str) -> Result<String, Loss> {
+    /// Runs `script` on the host and returns its standard output.
+    pub(super) async fn run(
+        &self,
+        host: &StaticHost,
+        script: &str,
+    ) -> Result<String, TransportError> {
         let unable =
-            |error| Loss::NotSent(format!("ssh cannot be run on the leading replica: {error}"));
-        // A file without a name: secrets are neither in a folder nor on a command line.
+            |error| TransportError::NotSent(format!("cannot run ssh on the leader: {error}"));
+        // Use an unnamed temporary file, so that secrets appear neither in a directory nor on a
+        // command line.
         let mut input = tempfile::tempfile().map_err(unable)?;
         input.write_all(script.as_bytes()).and_then(|()| input.rewind()).map_err(unable)?;
         let mut command = self.command(host);
         command.stdin(Stdio::from(input)).stdout(Stdio::piped()).stderr(Stdio::piped());
         let ended = run_program(&self.clock, command, LIMIT, ANSWER_LIMIT).await.map_err(unable)?;
         let Ok(ended) = ended else {
-            return Err(Loss::Lost(format!("no answer within {} s", LIMIT.as_secs())));
+            return Err(TransportError::Lost(format!("no response within {} s", LIMIT.as_secs())));
         };
-        let said = String::from_utf8_lossy(&ended.output).into_owned();
+        let stdout_text = String::from_utf8_lossy(&ended.output).into_owned();
         if ended.status.success() {
-            return Ok(said);
+            return Ok(stdout_text);
         }
-        let is_connected = said.lines().any(|line| line == CONNECTED);
-        let why = told(ended.status, &ended.errors);
-        Err(if is_connected { Loss::Lost(why) } else { Loss::NotSent(why) })
+        let is_connected = stdout_text.lines().any(|line| line == CONNECTED);
+        let why = report(ended.status, &ended.errors);
+        Err(if is_connected { TransportError::Lost(why) } else { TransportError::NotSent(why) })
     }
 
     fn command(&self, host: &StaticHost) -> Command {
         let mut command = Command::new("ssh");
-        // The replica's own environment has secrets, and its user's configuration could send them along.
+        // Clear the environment and ignore the SSH configuration, which could forward the replica's
+        // secrets to the host.
         command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
         command.args(["-F", "none", "-T", "-p", &host.ssh_port.to_string(), "-l", &self.user]);
         let local = format!("LocalCommand=echo {CONNECTED}");
@@ -88,15 +97,15 @@ impl Ssh {
     }
 }
 
-/// A path as the client's configuration has it: its own marks begin with `%`, and blanks part names.
+/// Escapes a path for an SSH option, in which `%` starts a token and spaces separate values.
 fn escaped(path: &str) -> String {
     format!("\"{}\"", path.replace('%', "%%"))
 }
 
-fn told(status: ExitStatus, errors: &[u8]) -> String {
+fn report(status: ExitStatus, errors: &[u8]) -> String {
     let errors = String::from_utf8_lossy(errors);
     match errors.trim() {
-        "" => format!("ssh ended with {status}"),
-        said => quote(said.as_bytes()),
+        "" => format!("ssh failed with {status}"),
+        stdout_text => quote(stdout_text.as_bytes()),
     }
 }

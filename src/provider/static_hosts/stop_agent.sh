@@ -1,7 +1,7 @@
 #!/bin/sh
-# Ends the agent before its host is free again, and forgets which node that was.
+# Stops the agent and deletes its node identity before the host is released.
 set -eu
 systemctl disable --now navarch-agent
-# Before version 243 of systemd there is no `clean`.
+# `systemctl clean` requires systemd 243.
 systemctl clean --what=state navarch-agent || rm -rf /var/lib/private/navarch-agent /var/lib/navarch-agent
 rm -f /etc/navarch/agent.env

@@ -1,4 +1,4 @@
-//! Hosts for tests: each is an sshd of its own on this machine, with a folder of its own for claims.
+//! Test hosts. Each is a separate local `sshd` with a separate claims directory.
 
 use std::{
     collections::BTreeMap,
@@ -22,13 +22,13 @@ use crate::{
 
 const SSHD: &str = "target/peers/bin/sshd";
 
-/// The user that runs the test, whom these hosts let in.
+/// Returns the name of the current user, which the test hosts accept for login.
 fn user() -> String {
     let id = Command::new("id").arg("-un").output().unwrap();
     String::from_utf8(id.stdout).unwrap().trim().to_owned()
 }
 
-/// One host.
+/// A test host, backed by a local `sshd` process.
 pub(super) struct Sshd {
     pub(super) port: u16,
     folder: PathBuf,
@@ -74,7 +74,7 @@ impl Sshd {
         }
     }
 
-    /// A file of its folder of claims.
+    /// Returns the path of a file in this host's claims directory.
     pub(super) fn claims(&self, file: &str) -> PathBuf {
         self.folder.join("claims").join(file)
     }
@@ -95,17 +95,17 @@ fn make_key(path: &Path) {
     assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
 }
 
-/// Some hosts, and what it takes to reach them.
+/// A set of test hosts and the SSH keys for reaching them.
 pub(super) struct Racks {
     folder: tempfile::TempDir,
     pub(super) hosts: Vec<Sshd>,
 }
 
 impl Racks {
-    /// `count` hosts that are up; none: there is no sshd on this machine.
+    /// Starts `count` hosts, or returns `None` if `sshd` is not installed.
     pub(super) async fn start(count: usize) -> Option<Self> {
         if !navarch_testing::workspace_path(SSHD).exists() {
-            println!("SKIPPED: {SSHD} is not there; run tests/peers/install.sh");
+            println!("SKIPPED: {SSHD} does not exist; run tests/peers/install.sh");
             return None;
         }
         let folder = tempfile::tempdir().unwrap();
@@ -124,7 +124,7 @@ impl Racks {
         Some(Self { folder, hosts })
     }
 
-    /// The provider's part of a configuration.
+    /// Returns a provider configuration for these hosts.
     pub(super) fn spec(&self, wipe_command: &str) -> ProviderSpec {
         let host = |host: &Sshd| StaticHost {
             address: "127.0.0.1".into(),
@@ -149,7 +149,7 @@ impl Racks {
     }
 }
 
-/// The provider, as a replica builds it.
+/// Builds the provider as a replica would.
 pub(super) fn provider(spec: &ProviderSpec) -> Arc<dyn Provider> {
     let context = BuildContext {
         clock: Clock::system(),
@@ -163,7 +163,7 @@ pub(super) fn provider(spec: &ProviderSpec) -> Arc<dyn Provider> {
     build(spec, &context).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// An order of `id`, whose user data notes that it ran.
+/// Returns a launch request for `id` whose user data records each run.
 pub(super) fn order(id: &str) -> Order {
     let labels =
         [(labels::CLUSTER, "c-1"), (labels::INSTANCE, id), ("note", "it's \"ours\" \\ $HOME")];

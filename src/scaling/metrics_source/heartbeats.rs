@@ -6,32 +6,32 @@ use navarch_proto::fleet::PoolSpec;
 use navarch_store::liveness::Liveness;
 
 use super::{
-    AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, Reading,
+    AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, TimedValue,
     histories::Histories, means::Means,
 };
 use crate::{Autoscalers, Sample};
 
-/// The mean GPU utilisation of a pool's nodes that are in service, one sample a moment for the whole pool.
+/// A metrics source for the mean GPU utilization of a pool's in-service nodes.
 ///
-/// It survives a failover as far as the digests in the log go. Every replica applies them and can therefore take
-/// the samples itself, see [`Heartbeats::follow`]: a new leader has the figure of the last digest at once, and
-/// the history that it took as a follower, which lags by the digests' five seconds.
+/// The data survives a failover, because heartbeat digests are replicated and every replica samples
+/// them; see [`Heartbeats::follow`]. A new leader immediately has the last digest's value and the
+/// history that it recorded as a follower, which lags by the five-second digest interval.
 #[derive(Debug)]
 pub struct Heartbeats {
     liveness: Arc<Liveness>,
     histories: Histories,
-    /// Of the pass that is under way.
+    /// The means that were precomputed for the current autoscaler pass.
     means: Mutex<Means>,
 }
 
 impl Heartbeats {
-    /// The figures of those heartbeats.
+    /// Creates a source that reads heartbeats from `liveness`.
     pub fn new(liveness: Arc<Liveness>) -> Self {
         Self { liveness, histories: Histories::default(), means: Mutex::default() }
     }
 
-    /// Takes a sample of each pool whose strategy looks back, as a replica that does not lead: by the digests. What it
-    /// heard in a session of its own is older than what the log holds.
+    /// Records a sample on a follower for each pool whose strategy needs history. It uses only the
+    /// replicated digests, because heartbeats from an earlier leadership are older.
     pub fn follow(&self, fleet: &FleetState, autoscalers: &Autoscalers) {
         let now_ms = fleet.log_time_ms();
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
@@ -39,21 +39,22 @@ impl Heartbeats {
         let means = Means::of(AutoscalerPass { fleet, pools: &pools, now_ms }, None);
         for pool in &pools {
             if let Some(reading) = means.get(pool) {
-                let question = MetricsQuery { fleet, pool, needs: autoscalers.needs(pool), now_ms };
-                self.history(question, reading);
+                let query = MetricsQuery { fleet, pool, needs: autoscalers.needs(pool), now_ms };
+                self.history(query, reading);
             }
         }
     }
 
-    /// Takes a mean in, and answers what came before it.
-    fn history(&self, question: MetricsQuery<'_>, mean: Reading<f64>) -> Vec<Sample> {
-        let sample = Sample { at_ms: question.now_ms, utilization: mean.value };
-        // A pass that an event woke comes between two samples.
-        let rest_ms = question.fleet.settings().autoscale_interval_ms / 2;
-        self.histories.note(&question.pool.name, sample, rest_ms)
+    /// Records the mean as a sample and returns the pool's history.
+    fn history(&self, query: MetricsQuery<'_>, mean: TimedValue<f64>) -> Vec<Sample> {
+        let sample = Sample { at_ms: query.now_ms, utilization: mean.value };
+        // The minimum spacing skips samples from extra passes that events trigger.
+        let min_gap_ms = query.fleet.settings().autoscale_interval_ms / 2;
+        self.histories.record(&query.pool.name, sample, min_gap_ms)
     }
 
-    /// Reads the means of the pass that is under way, or computes those of the pool.
+    /// Reads a value from the current pass's means, or computes the pool's mean if it was not
+    /// precomputed.
     fn read<T>(
         &self,
         MetricsQuery { fleet, pool, now_ms, .. }: MetricsQuery<'_>,
@@ -74,23 +75,23 @@ impl MetricsSource for Heartbeats {
         "heartbeats"
     }
 
-    fn prepare(&self, round: AutoscalerPass<'_>) {
-        let means = Means::of(round, Some(&self.liveness));
+    fn prepare(&self, pass: AutoscalerPass<'_>) {
+        let means = Means::of(pass, Some(&self.liveness));
         *self.means.lock().unwrap_or_else(PoisonError::into_inner) = means;
     }
 
-    fn utilization_ceiling(&self, question: MetricsQuery<'_>) -> Option<f64> {
-        self.read(question, Means::ceiling)
+    fn utilization_ceiling(&self, query: MetricsQuery<'_>) -> Option<f64> {
+        self.read(query, Means::ceiling)
     }
 
-    async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues {
-        if !question.needs.utilization {
+    async fn figures(&self, query: MetricsQuery<'_>) -> PoolMetricValues {
+        if !query.needs.utilization {
             return PoolMetricValues::default();
         }
-        match self.read(question, Means::get) {
+        match self.read(query, Means::get) {
             Some(reading) => {
-                let looks_back = question.needs.history;
-                let history = looks_back.then(|| self.history(question, reading));
+                let needs_history = query.needs.history;
+                let history = needs_history.then(|| self.history(query, reading));
                 let history = history.unwrap_or_default();
                 PoolMetricValues {
                     utilization: MetricValue::Known(reading),
@@ -98,12 +99,14 @@ impl MetricsSource for Heartbeats {
                     ..PoolMetricValues::default()
                 }
             }
-            None if self.utilization_ceiling(question).is_some() => PoolMetricValues {
+            None if self.utilization_ceiling(query).is_some() => PoolMetricValues {
                 utilization: MetricValue::missing("the GPUs report no utilization, as with MIG"),
                 ..PoolMetricValues::default()
             },
             None => PoolMetricValues {
-                utilization: MetricValue::missing("no node in service told any lately"),
+                utilization: MetricValue::missing(
+                    "no node in service has reported utilization recently",
+                ),
                 ..PoolMetricValues::default()
             },
         }

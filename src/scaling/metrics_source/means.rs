@@ -2,16 +2,16 @@ use std::collections::HashMap;
 
 use navarch_fleet::{FleetState, LastSeen, Node, SchedulingState};
 use navarch_proto::{api::HealthStatus, fleet::PoolSpec};
-use navarch_store::liveness::{self, Beat, Liveness, UTILIZATION_UNKNOWN};
+use navarch_store::liveness::{self, LastHeartbeat, Liveness, UTILIZATION_UNKNOWN};
 
-use super::{AutoscalerPass, Reading};
+use super::{AutoscalerPass, TimedValue};
 
-/// Where pools together have less than one in so many of all nodes, theirs are looked up one by one; else a walk over
-/// all is faster, which takes a tenth as long for each.
-const LOOK_UP_COSTS: usize = 10;
+/// The cost of looking up a node relative to visiting it in a full scan. Lookups are used if the
+/// pools hold less than 1/N of all nodes.
+const LOOKUP_COST_RATIO: usize = 10;
 
-/// The mean GPU utilisation of some pools at one time, over the nodes that told theirs lately, as old as the oldest of
-/// those beats. Machines of others say nothing of ours, and what was heard too long ago nothing about now.
+/// The mean GPU utilization of some pools at one time. Only managed nodes with a recent heartbeat
+/// count, and each mean carries the time of its oldest heartbeat.
 #[derive(Debug, Default)]
 pub(super) struct Means {
     now_ms: u64,
@@ -23,11 +23,11 @@ struct Mean {
     sum: u64,
     count: u32,
     oldest_ms: u64,
-    /// Nodes that have GPUs and send heartbeats without a utilization.
+    /// The number of nodes that have GPUs but send heartbeats without a utilization.
     unknown: u32,
 }
 
-/// Whether a node counts: people want it at work, and it is heard and not unhealthy.
+/// Returns whether a node is in service: active or cordoned, and not a spare, lost or unhealthy.
 pub fn in_service(node: &Node) -> bool {
     let wanted = match node.administrative {
         SchedulingState::Active | SchedulingState::Cordoned => node.spare_since.is_none(),
@@ -38,47 +38,49 @@ pub fn in_service(node: &Node) -> bool {
 }
 
 impl Means {
-    /// Of the pools of a pass. `heard` is what the leader has heard itself.
-    pub(super) fn of(round: AutoscalerPass<'_>, heard: Option<&Liveness>) -> Self {
-        let AutoscalerPass { fleet, pools, now_ms } = round;
+    /// Computes the means for the pools of a pass. `received` holds the heartbeats that the leader
+    /// received directly.
+    pub(super) fn of(pass: AutoscalerPass<'_>, received: Option<&Liveness>) -> Self {
+        let AutoscalerPass { fleet, pools, now_ms } = pass;
         let mean = Mean { oldest_ms: now_ms, ..Mean::default() };
         let mut means: HashMap<&str, Mean> =
             pools.iter().map(|pool| (pool.name.as_str(), mean)).collect();
-        let theirs: usize = means.keys().map(|name| fleet.node_count_in_pool(name)).sum();
-        if theirs.saturating_mul(LOOK_UP_COSTS) < fleet.node_count() {
-            let of = |node: &Node| heard.map(|all| all.of(node.number)).unwrap_or_default();
+        let pool_nodes: usize = means.keys().map(|name| fleet.node_count_in_pool(name)).sum();
+        if pool_nodes.saturating_mul(LOOKUP_COST_RATIO) < fleet.node_count() {
+            let of = |node: &Node| received.map(|all| all.of(node.number)).unwrap_or_default();
             for (name, mean) in &mut means {
                 for node in fleet.nodes_in_pool(name) {
                     mean.take(fleet, node, of(node), now_ms);
                 }
             }
         } else {
-            let beats = heard.map(Liveness::by_number).unwrap_or_default();
+            let heartbeats = received.map(Liveness::by_number).unwrap_or_default();
             for node in fleet.nodes() {
                 let Some(pool) = &node.pool else { continue };
                 let Some(mean) = means.get_mut(pool.as_str()) else { continue };
-                let beat = beats.get(&node.number.0).copied().unwrap_or_default();
-                mean.take(fleet, node, beat, now_ms);
+                let heartbeat = heartbeats.get(&node.number.0).copied().unwrap_or_default();
+                mean.take(fleet, node, heartbeat, now_ms);
             }
         }
         let by_pool = means.into_iter().map(|(name, mean)| (name.to_owned(), mean)).collect();
         Self { now_ms, by_pool }
     }
 
-    /// Whether they are of that pool and time.
+    /// Returns whether these means cover `pool` at `now_ms`.
     pub(super) fn include(&self, pool: &PoolSpec, now_ms: u64) -> bool {
         self.now_ms == now_ms && self.by_pool.contains_key(&pool.name)
     }
 
-    /// That of one pool; none: no node of it told any lately.
-    pub(super) fn get(&self, pool: &PoolSpec) -> Option<Reading<f64>> {
+    /// Returns the pool's mean, or `None` if none of its nodes reported utilization recently.
+    pub(super) fn get(&self, pool: &PoolSpec) -> Option<TimedValue<f64>> {
         let mean = self.by_pool.get(&pool.name).filter(|mean| mean.count > 0)?;
         #[allow(clippy::cast_precision_loss, reason = "a sum of percentages is far below 2^53")]
         let value = mean.sum as f64 / f64::from(mean.count);
-        Some(Reading { value, at_ms: mean.oldest_ms })
+        Some(TimedValue { value, at_ms: mean.oldest_ms })
     }
 
-    /// Returns the pool's mean if its nodes of unknown utilization are fully busy; none if it has no such node.
+    /// Returns the pool's mean assuming that nodes of unknown utilization are fully busy, or `None`
+    /// if it has no such nodes.
     pub(super) fn ceiling(&self, pool: &PoolSpec) -> Option<f64> {
         let mean = self.by_pool.get(&pool.name).filter(|mean| mean.unknown > 0)?;
         #[allow(clippy::cast_precision_loss, reason = "a sum of percentages is far below 2^53")]
@@ -88,11 +90,11 @@ impl Means {
 }
 
 impl Mean {
-    fn take(&mut self, fleet: &FleetState, node: &Node, beat: Beat, now_ms: u64) {
+    fn take(&mut self, fleet: &FleetState, node: &Node, heartbeat: LastHeartbeat, now_ms: u64) {
         if node.instance_id.is_none() || !in_service(node) {
             return;
         }
-        let Some((at_ms, percent)) = last_beat(fleet, node, beat, now_ms) else { return };
+        let Some((at_ms, percent)) = last_heartbeat(fleet, node, heartbeat, now_ms) else { return };
         if percent == UTILIZATION_UNKNOWN {
             self.unknown += u32::from(node.gpu_count > 0);
             return;
@@ -103,16 +105,21 @@ impl Mean {
     }
 }
 
-/// Returns the time and utilization of a node's last heartbeat, if it is recent. What the session has not heard yet the log
-/// may know, so that a new leader does not start blind.
-fn last_beat(fleet: &FleetState, node: &Node, beat: Beat, now_ms: u64) -> Option<(u64, u8)> {
-    let (at_ms, percent) = if beat.seen_ms == 0 {
+/// Returns the time and utilization of a node's last heartbeat, if it is recent. A new leader that
+/// has received none yet falls back to the replicated digest.
+fn last_heartbeat(
+    fleet: &FleetState,
+    node: &Node,
+    heartbeat: LastHeartbeat,
+    now_ms: u64,
+) -> Option<(u64, u8)> {
+    let (at_ms, percent) = if heartbeat.seen_ms == 0 {
         let LastSeen { at, utilization } = fleet.last_seen(node.number)?;
         (at.as_ms(), utilization.unwrap_or(UTILIZATION_UNKNOWN))
     } else {
-        (beat.seen_ms, beat.utilization)
+        (heartbeat.seen_ms, heartbeat.utilization)
     };
-    let fresh_ms = liveness::timeout_ms(fleet.settings(), beat.told_interval_ms);
+    let fresh_ms = liveness::timeout_ms(fleet.settings(), heartbeat.told_interval_ms);
     let is_fresh = at_ms.saturating_add(fresh_ms) >= now_ms;
     is_fresh.then_some((at_ms, percent))
 }

@@ -1,50 +1,55 @@
 use crate::Sample;
 
-/// A figure as a source tells it.
+/// The value of one metric, as returned by a source.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum MetricValue<T> {
-    /// This source does not tell it of this pool.
+    /// The source does not provide this metric for the pool.
     #[default]
     NotTold,
-    /// It would, but has no data: why, in a few words without figures that move.
+    /// The source provides the metric but has no data. The reason should be short and contain no
+    /// changing numbers.
     Missing(String),
-    /// It has data.
-    Known(Reading<T>),
+    /// The source has a value.
+    Known(TimedValue<T>),
 }
 
-/// A figure and when it was so.
+/// A metric value with the time of its measurement.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Reading<T> {
-    /// The figure.
+pub struct TimedValue<T> {
+    /// The measured value.
     pub value: T,
-    /// LogTime, in milliseconds since the Unix epoch.
+    /// The log time of the measurement, in milliseconds since the Unix epoch.
     pub at_ms: u64,
 }
 
-/// What a source tells of a pool.
+/// The metrics that one source returns for a pool.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PoolMetricValues {
-    /// Percent, 0 to 100.
+    /// The GPU utilization in percent, from 0 to 100.
     pub utilization: MetricValue<f64>,
-    /// Earlier samples of that utilisation, oldest first, one a moment for the whole pool.
+    /// Earlier samples of the pool's utilization, oldest first.
     pub history: Vec<Sample>,
-    /// Jobs that wait.
+    /// The number of pending jobs.
     pub pending_jobs: MetricValue<u32>,
-    /// Jobs that wait or run.
+    /// The number of pending and running jobs.
     pub queue_depth: MetricValue<u32>,
 }
 
 impl<T> MetricValue<T> {
-    /// Data from `at_ms`.
+    /// Returns a value that was measured at `at_ms`.
     pub fn known(value: T, at_ms: u64) -> Self {
-        Self::Known(Reading { value, at_ms })
+        Self::Known(TimedValue { value, at_ms })
     }
 
-    /// No data, and why.
+    /// Returns a missing value with the given reason.
     pub fn missing(why: impl Into<String>) -> Self {
         Self::Missing(why.into())
     }
 }
+
+/// The old name of [`TimedValue`].
+#[deprecated(since = "0.3.0", note = "renamed to `TimedValue`")]
+pub type Reading<T> = TimedValue<T>;
 
 /// The old name of [`MetricValue`].
 #[deprecated(since = "0.2.0", note = "renamed to `MetricValue`")]

@@ -1,21 +1,21 @@
-//! Where the autoscaler's figures of a pool come from.
+//! Sources of the pool metrics that the autoscaler uses.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
 //! | `source` | [`MetricsSource`]: answers a [`MetricsQuery`] about a pool |
-//! | `metric_value` | [`MetricValue`]: told, missing with the reason, or never told by this source; [`PoolMetricValues`] |
-//! | `sources` | [`Sources`]: asks them in a pool's order, the first that has a figure wins; [`Found`] |
-//! | `heartbeats` | [`Heartbeats`]: utilisation as the pool's nodes tell it |
-//! | `pushed` | [`Pushed`]: what was reported of a pool, out of the log |
-//! | `prometheus/` | [`Prometheus`]: queries of a server |
-//! | `means` | the utilisation of pools, of their nodes in service |
-//! | `histories` | earlier samples of each pool, bounded |
+//! | `metric_value` | [`MetricValue`]: known, missing or not provided; [`PoolMetricValues`] |
+//! | `sources` | [`Sources`]: queries sources in the pool's order and takes the first value; [`ResolvedMetrics`] |
+//! | `heartbeats` | [`Heartbeats`]: utilization from node heartbeats |
+//! | `pushed` | [`Pushed`]: metrics that were pushed through the API and stored in the log |
+//! | `prometheus/` | [`Prometheus`]: queries a Prometheus server |
+//! | `means` | the mean utilization of each pool's in-service nodes |
+//! | `histories` | a bounded sample history for each pool |
 //!
-//! No data is not zero: a source without data says so, and why, in words that stay the same as long as nothing
-//! changes. The reason of a pool that holds is told once, not at each look.
+//! Missing data is not zero. A source without data returns a reason, whose text must stay the same
+//! while the situation does, so that it is recorded once instead of on every pass.
 //!
-//! A program that embeds the control plane adds sources of its own with `server::Plugins::metrics_source`. Their
-//! names begin with `x-`, so that a pool's `metrics.order` can name them.
+//! An embedding application can add custom sources with `server::Plugins::metrics_source`. Their
+//! names start with `x-` and can be listed in a pool's `metrics.order`.
 
 mod heartbeats;
 mod histories;
@@ -34,34 +34,31 @@ use navarch_host::{Clock, Spawner};
 pub use self::{
     heartbeats::Heartbeats,
     means::in_service,
-    metric_value::{MetricValue, PoolMetricValues, Reading},
+    metric_value::{MetricValue, PoolMetricValues, TimedValue},
     prometheus::Prometheus,
     pushed::Pushed,
     source::{AutoscalerPass, MetricsQuery, MetricsSource},
-    sources::{Found, Sources},
+    sources::{ResolvedMetrics, Sources},
 };
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released name")]
 pub use self::{
-    metric_value::{Figure, Figures},
+    metric_value::{Figure, Figures, Reading},
     source::{Question, Round},
+    sources::Found,
 };
 
-/// The sources that every replica has, in the order of a pool that names none: pushed, Prometheus, heartbeats.
+/// Returns the built-in sources in their default order: pushed, Prometheus, heartbeats.
 pub fn built_in(
     heartbeats: Arc<Heartbeats>,
     clock: Clock,
     spawner: Arc<dyn Spawner>,
     environment: Environment,
 ) -> Sources {
-    built_in_beside(heartbeats, Prometheus::new(clock.clone(), spawner, environment), clock)
+    built_in_with(heartbeats, Prometheus::new(clock.clone(), spawner, environment), clock)
 }
 
-/// The same with this source for Prometheus.
-pub fn built_in_beside(
-    heartbeats: Arc<Heartbeats>,
-    prometheus: Prometheus,
-    clock: Clock,
-) -> Sources {
+/// Returns the built-in sources, using the given Prometheus source.
+pub fn built_in_with(heartbeats: Arc<Heartbeats>, prometheus: Prometheus, clock: Clock) -> Sources {
     Sources::new(clock)
         .with(Arc::new(Pushed::default()))
         .with(Arc::new(prometheus))

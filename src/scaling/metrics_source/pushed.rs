@@ -1,21 +1,21 @@
 use async_trait::async_trait;
-use navarch_fleet::{LogTime, Told};
+use navarch_fleet::{LogTime, ReportedValue};
 
 use super::{MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, histories::Histories};
 use crate::Sample;
 
-/// What was reported of a pool by `ReportPoolMetrics`. It lies in the log, so a new leader has it at once; the
-/// samples before it do not, and begin anew.
+/// A metrics source for values reported through `ReportPoolMetrics`. The latest values are
+/// replicated and survive a failover, but the sample history restarts on a new leader.
 #[derive(Debug, Default)]
 pub struct Pushed {
     histories: Histories,
 }
 
-fn figure<T>(told: Option<Told<T>>, now: LogTime) -> MetricValue<T> {
-    match told.filter(|told| told.holds_at(now)) {
-        Some(told) => MetricValue::known(told.value, told.at.as_ms()),
-        // The same words before and after retention has dropped an expired report.
-        None => MetricValue::missing("no report that holds"),
+fn metric_value<T>(reported: Option<ReportedValue<T>>, now: LogTime) -> MetricValue<T> {
+    match reported.filter(|reported| reported.holds_at(now)) {
+        Some(reported) => MetricValue::known(reported.value, reported.at.as_ms()),
+        // The reason is the same whether or not retention has deleted the expired report.
+        None => MetricValue::missing("no unexpired report"),
     }
 }
 
@@ -25,22 +25,22 @@ impl MetricsSource for Pushed {
         "pushed"
     }
 
-    async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues {
-        let (pool, now) = (&question.pool.name, LogTime::from_ms(question.now_ms));
-        let metrics = question.fleet.pool_metrics(pool);
-        let utilization = figure(metrics.utilization, now);
+    async fn figures(&self, query: MetricsQuery<'_>) -> PoolMetricValues {
+        let (pool, now) = (&query.pool.name, LogTime::from_ms(query.now_ms));
+        let metrics = query.fleet.pool_metrics(pool);
+        let utilization = metric_value(metrics.utilization, now);
         let history = match &utilization {
-            MetricValue::Known(reading) if question.needs.history => {
+            MetricValue::Known(reading) if query.needs.history => {
                 let sample = Sample { at_ms: reading.at_ms, utilization: reading.value };
-                self.histories.note(pool, sample, 0)
+                self.histories.record(pool, sample, 0)
             }
             MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => Vec::new(),
         };
         PoolMetricValues {
             utilization,
             history,
-            pending_jobs: figure(metrics.pending_jobs, now),
-            queue_depth: figure(metrics.queue_depth, now),
+            pending_jobs: metric_value(metrics.pending_jobs, now),
+            queue_depth: metric_value(metrics.queue_depth, now),
         }
     }
 }

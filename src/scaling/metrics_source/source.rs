@@ -5,47 +5,50 @@ use navarch_proto::fleet::PoolSpec;
 use super::PoolMetricValues;
 use crate::Needs;
 
-/// What the autoscaler asks about a pool.
+/// The autoscaler's request for one pool's metrics.
 #[derive(Clone, Copy)]
 pub struct MetricsQuery<'a> {
-    /// The fleet as it stands.
+    /// The current fleet state.
     pub fleet: &'a FleetState,
-    /// The pool.
+    /// The pool whose metrics are requested.
     pub pool: &'a PoolSpec,
-    /// The figures that are asked for; what else an answer holds is left aside.
+    /// The requested metrics. Any others in the response are ignored.
     pub needs: Needs,
-    /// LogTime, in milliseconds since the Unix epoch.
+    /// The current log time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
-/// One pass of the autoscaler.
+/// The context of one autoscaler pass.
 #[derive(Clone, Copy)]
 pub struct AutoscalerPass<'a> {
-    /// The fleet as it stands.
+    /// The current fleet state.
     pub fleet: &'a FleetState,
-    /// The pools that will be asked about for their utilisation.
+    /// The pools whose utilization will be requested.
     pub pools: &'a [&'a PoolSpec],
-    /// LogTime, in milliseconds since the Unix epoch.
+    /// The current log time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
-/// Tells figures of pools. It is asked on the leader alone, by each pass of the autoscaler and for many pools at
-/// once, so an answer should be at hand: it is given two seconds, and one that waits holds up the others.
+/// Provides pool metrics to the autoscaler. Only the leader calls it, on every pass and for many
+/// pools concurrently. A source should return quickly, because a slow call delays the others and
+/// times out after two seconds.
 #[async_trait]
 pub trait MetricsSource: Send + Sync {
-    /// Its name in a pool's `metrics.order` and in reasons.
+    /// Returns the name that identifies this source in a pool's `metrics.order` and in decision
+    /// reasons.
     fn name(&self) -> &str;
 
-    /// Comes before the questions of one pass, all of which are about this state of the fleet at this time. A source
-    /// that has to look at the nodes of many pools does it here, once.
-    fn prepare(&self, _round: AutoscalerPass<'_>) {}
+    /// Precomputes values before the queries of one pass, which all use the same fleet state and
+    /// time. A source that scans the nodes of many pools can do so here, once.
+    fn prepare(&self, _pass: AutoscalerPass<'_>) {}
 
-    /// What it has on a pool. An error is no data, with the reason.
-    async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues;
+    /// Returns the pool's metrics. A failure is returned as a missing value with its reason.
+    async fn figures(&self, query: MetricsQuery<'_>) -> PoolMetricValues;
 
-    /// Returns the highest value that the pool's utilization can have, in percent, if the source lacks it for some nodes. The pool
-    /// shrinks only if it would also shrink at this value. It must not block.
-    fn utilization_ceiling(&self, _question: MetricsQuery<'_>) -> Option<f64> {
+    /// Returns the highest value that the pool's utilization can have, in percent, if the source
+    /// lacks it for some nodes. The pool shrinks only if it would also shrink at this value. It
+    /// must not block.
+    fn utilization_ceiling(&self, _query: MetricsQuery<'_>) -> Option<f64> {
         None
     }
 }

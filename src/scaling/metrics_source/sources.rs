@@ -10,95 +10,112 @@ use navarch_proto::fleet::PoolSpec;
 use super::{AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues};
 use crate::{Needs, Origins, Sample};
 
-/// How long one source may take over one pool.
+/// The timeout for one source's query about one pool.
 const SOURCE_LIMIT: Duration = Duration::from_secs(2);
-/// Bytes of one source's reason.
+/// The maximum length of one source's missing-data reason, in bytes.
 const MAX_REASON_BYTES: usize = 200;
 
-/// The sources that there are. Each figure comes from the first source in a pool's order that has it.
+/// The registered metrics sources. Each metric comes from the first source in the pool's order that
+/// has a value.
 pub struct Sources {
     clock: Clock,
-    /// By their names.
+    /// The sources with their names, in default order.
     sources: Vec<(String, Arc<dyn MetricsSource>)>,
 }
 
-/// The figures of a pool, as far as any source has them.
+/// A pool's metrics, combined from all sources.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Found {
-    /// Percent, 0 to 100.
+pub struct ResolvedMetrics {
+    /// The GPU utilization in percent, from 0 to 100.
     pub utilization: Option<f64>,
-    /// Earlier samples from the same source, oldest first.
+    /// Earlier utilization samples from the same source, oldest first.
     pub history: Vec<Sample>,
-    /// Jobs that wait.
+    /// The number of pending jobs.
     pub pending_jobs: Option<u32>,
-    /// Jobs that wait or run.
+    /// The number of pending and running jobs.
     pub queue_depth: Option<u32>,
-    /// Who told which and when, or why nobody did.
+    /// The source and age of each metric, or the reason why it is missing.
     pub origins: Origins,
 }
 
+/// The old name of [`ResolvedMetrics`].
+#[deprecated(since = "0.3.0", note = "renamed to `ResolvedMetrics`")]
+pub type Found = ResolvedMetrics;
+
 impl Sources {
-    /// None yet; `clock` measures how long one may take.
+    /// Creates an empty set of sources. `clock` measures query timeouts.
     pub fn new(clock: Clock) -> Self {
         Self { clock, sources: Vec::new() }
     }
 
-    /// One more, asked after the others unless a pool's `metrics.order` says otherwise.
+    /// Adds a source at the end of the default order, which a pool's `metrics.order` can override.
     #[must_use]
     pub fn with(mut self, source: Arc<dyn MetricsSource>) -> Self {
         self.sources.push((source.name().to_owned(), source));
         self
     }
 
-    /// Tells all of them what a pass is going to ask.
-    pub fn prepare(&self, round: AutoscalerPass<'_>) {
+    /// Lets every source precompute its values for this autoscaler pass.
+    pub fn prepare(&self, pass: AutoscalerPass<'_>) {
         for (name, source) in &self.sources {
-            // One that fails here is asked all the same, and says then what it lacks.
-            let prepared = catch_unwind(AssertUnwindSafe(|| source.prepare(round)));
+            // A source that panics here is still queried, so that it can report what is missing.
+            let prepared = catch_unwind(AssertUnwindSafe(|| source.prepare(pass)));
             if let Err(panic) = prepared {
-                tracing::warn!(source = name, panic = panic_message(&*panic), "a source panicked");
+                tracing::warn!(
+                    source = name,
+                    panic = panic_message(&*panic),
+                    "a metrics source panicked"
+                );
             }
         }
     }
 
-    /// Asks for a pool's figures. A source is asked only for what those before it do not have.
-    pub async fn ask(&self, question: MetricsQuery<'_>) -> Found {
-        self.ask_with_ceiling(question).await.0
+    /// Returns a pool's metrics. Each source is queried only for the metrics that earlier sources
+    /// lack.
+    pub async fn ask(&self, query: MetricsQuery<'_>) -> ResolvedMetrics {
+        self.query_with_ceiling(query).await.0
     }
 
-    /// Also returns the [ceiling](MetricsSource::utilization_ceiling) of the utilization, if part of it is unknown.
+    /// Returns a pool's metrics and, if part of the utilization is unknown, its
+    /// [ceiling](MetricsSource::utilization_ceiling).
     #[doc(hidden)]
-    pub async fn ask_with_ceiling(&self, question: MetricsQuery<'_>) -> (Found, Option<f64>) {
-        let mut search = Search::new(question);
+    pub async fn query_with_ceiling(
+        &self,
+        query: MetricsQuery<'_>,
+    ) -> (ResolvedMetrics, Option<f64>) {
+        let mut search = Search::new(query);
         let mut ceiling = None;
-        for name in self.order(question.pool) {
+        for name in self.order(query.pool) {
             let needs = search.open();
             if needs.is_none() {
                 break;
             }
             let Some((_, source)) = self.sources.iter().find(|(known, _)| known == name) else {
-                search.take(name, lacking("the leader's program has no such source"));
+                search.take(name, all_missing("the leader's binary has no such source"));
                 continue;
             };
-            search.take(name, self.ask_one(&**source, MetricsQuery { needs, ..question }).await);
+            search.take(name, self.query_source(&**source, MetricsQuery { needs, ..query }).await);
             if needs.utilization {
-                let own = catch_unwind(AssertUnwindSafe(|| source.utilization_ceiling(question)));
+                let source_ceiling =
+                    catch_unwind(AssertUnwindSafe(|| source.utilization_ceiling(query)));
                 // The source that provides the value decides whether it is complete.
-                ceiling = own.ok().flatten().or(ceiling.filter(|_| search.open().utilization));
+                ceiling =
+                    source_ceiling.ok().flatten().or(ceiling.filter(|_| search.open().utilization));
             }
         }
         (search.found(), ceiling)
     }
 
-    /// A source may be anybody's: one that hangs or panics has no data, and the others are asked all the same.
-    async fn ask_one(
+    /// Queries one source. A panic or timeout counts as missing data, so that the other sources
+    /// still run.
+    async fn query_source(
         &self,
         source: &dyn MetricsSource,
-        question: MetricsQuery<'_>,
+        query: MetricsQuery<'_>,
     ) -> PoolMetricValues {
-        let asked = async { source.figures(question).await };
-        let asked = guarded(&self.clock, SOURCE_LIMIT, asked).await;
-        asked.unwrap_or_else(|mishap| lacking(&format!("it {mishap}")))
+        let result = async { source.figures(query).await };
+        let result = guarded(&self.clock, SOURCE_LIMIT, result).await;
+        result.unwrap_or_else(|mishap| all_missing(&format!("it {mishap}")))
     }
 
     fn order<'a>(&'a self, pool: &'a PoolSpec) -> Vec<&'a str> {
@@ -109,8 +126,8 @@ impl Sources {
     }
 }
 
-/// No data on anything.
-fn lacking(why: &str) -> PoolMetricValues {
+/// Returns a response in which every metric is missing for the given reason.
+fn all_missing(why: &str) -> PoolMetricValues {
     PoolMetricValues {
         utilization: MetricValue::missing(why),
         pending_jobs: MetricValue::missing(why),
@@ -119,35 +136,36 @@ fn lacking(why: &str) -> PoolMetricValues {
     }
 }
 
-/// What has been found of a pool's figures so far.
+/// The metrics found so far while querying a pool's sources in order.
 struct Search {
     needs: Needs,
     now_ms: u64,
-    utilization: Quest<f64>,
+    utilization: ValueSearch<f64>,
     history: Vec<Sample>,
-    pending_jobs: Quest<u32>,
-    queue_depth: Quest<u32>,
+    pending_jobs: ValueSearch<u32>,
+    queue_depth: ValueSearch<u32>,
 }
 
-/// One figure: the value with its origin, or what each source lacks.
-struct Quest<T> {
+/// The search for one metric: its value and source once found, or each source's reason for lacking
+/// it.
+struct ValueSearch<T> {
     found: Option<(T, String)>,
     missing: Vec<String>,
 }
 
-impl<T> Quest<T> {
+impl<T> ValueSearch<T> {
     fn new() -> Self {
         Self { found: None, missing: Vec::new() }
     }
 
-    /// Whether it is needed still.
+    /// Returns whether the metric is needed and not yet found.
     fn is_open(&self, needed: bool) -> bool {
         needed && self.found.is_none()
     }
 
-    /// Takes what `source` has; answers whether that is the figure that holds.
-    fn take(&mut self, source: &str, now_ms: u64, figure: MetricValue<T>) -> bool {
-        match figure {
+    /// Records the response of `source` and returns whether it supplied a value.
+    fn take(&mut self, source: &str, now_ms: u64, metric: MetricValue<T>) -> bool {
+        match metric {
             MetricValue::NotTold => false,
             MetricValue::Missing(why) => {
                 let why = &why[..why.floor_char_boundary(MAX_REASON_BYTES)];
@@ -162,29 +180,30 @@ impl<T> Quest<T> {
         }
     }
 
-    fn end(self, needed: bool) -> (Option<T>, String) {
+    fn finish(self, needed: bool) -> (Option<T>, String) {
         match self.found {
             Some((value, origin)) => (Some(value), origin),
             None if !needed => (None, String::new()),
-            None if self.missing.is_empty() => (None, "no source tells it".to_owned()),
+            None if self.missing.is_empty() => (None, "no source provides it".to_owned()),
             None => (None, self.missing.join("; ")),
         }
     }
 }
 
 impl Search {
-    fn new(question: MetricsQuery<'_>) -> Self {
+    fn new(query: MetricsQuery<'_>) -> Self {
         Self {
-            needs: question.needs,
-            now_ms: question.now_ms,
-            utilization: Quest::new(),
+            needs: query.needs,
+            now_ms: query.now_ms,
+            utilization: ValueSearch::new(),
             history: Vec::new(),
-            pending_jobs: Quest::new(),
-            queue_depth: Quest::new(),
+            pending_jobs: ValueSearch::new(),
+            queue_depth: ValueSearch::new(),
         }
     }
 
-    /// What is needed still. History goes with its utilisation: another source's may measure another thing.
+    /// Returns the metrics that are still missing. History must come from the same source as the
+    /// utilization, because sources may measure it differently.
     fn open(&self) -> Needs {
         let utilization = self.utilization.is_open(self.needs.utilization);
         Needs {
@@ -208,26 +227,26 @@ impl Search {
         }
     }
 
-    fn found(self) -> Found {
-        let (utilization, of_utilization) = self.utilization.end(self.needs.utilization);
-        let (pending_jobs, of_pending_jobs) = self.pending_jobs.end(self.needs.pending_jobs);
-        let (queue_depth, of_queue_depth) = self.queue_depth.end(self.needs.queue_depth);
+    fn found(self) -> ResolvedMetrics {
+        let (utilization, of_utilization) = self.utilization.finish(self.needs.utilization);
+        let (pending_jobs, of_pending_jobs) = self.pending_jobs.finish(self.needs.pending_jobs);
+        let (queue_depth, of_queue_depth) = self.queue_depth.finish(self.needs.queue_depth);
         let origins = Origins {
             utilization: of_utilization,
             pending_jobs: of_pending_jobs,
             queue_depth: of_queue_depth,
         };
-        Found { utilization, history: self.history, pending_jobs, queue_depth, origins }
+        ResolvedMetrics { utilization, history: self.history, pending_jobs, queue_depth, origins }
     }
 }
 
-/// A source may be anybody's; what is no percentage is no data.
-fn percent(figure: MetricValue<f64>) -> MetricValue<f64> {
-    match figure {
+/// Treats a utilization outside 0 to 100 as missing, because custom sources are not trusted.
+fn percent(metric: MetricValue<f64>) -> MetricValue<f64> {
+    match metric {
         MetricValue::Known(reading) if !(0.0..=100.0).contains(&reading.value) => {
-            MetricValue::missing("the value is no percentage from 0 to 100")
+            MetricValue::missing("the value is not a percentage from 0 to 100")
         }
-        MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => figure,
+        MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => metric,
     }
 }
 

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_host::Clock;
 use navarch_outbound::{
-    Loss, Reply, client, exchange,
+    Reply, TransportError, client, exchange,
     kubernetes::{Access, Token},
     quote,
 };
@@ -16,21 +16,23 @@ use crate::SchedulerError;
 
 /// Objects per page. Even with objects of 60 KB each, a page stays below `ANSWER_LIMIT`.
 const PAGE: &str = "250";
-/// A server that repeats its `continue` token would otherwise keep us in the loop forever.
+/// The maximum number of pages per list, which guards against a server that repeats its `continue`
+/// token.
 const PAGE_LIMIT: usize = 10_000;
-/// How often a listing starts again after the server dropped its later pages.
-const LISTINGS: usize = 3;
+/// The maximum number of attempts at a list whose `continue` token keeps expiring.
+const LIST_ATTEMPTS: usize = 3;
 
-/// The two patch formats that we use. Source: "Update API Objects in Place Using kubectl patch", documentation of Kubernetes.
+/// The patch formats in use. Source: "Update API Objects in Place Using kubectl patch", Kubernetes
+/// documentation.
 #[derive(Clone, Copy)]
 pub(super) enum Patch {
-    /// Replaces whole lists.
+    /// A JSON merge patch, which replaces whole lists.
     Merge,
-    /// Changes single entries of lists that have a key, like conditions.
+    /// A strategic merge patch, which updates single entries of keyed lists, such as conditions.
     Strategic,
 }
 
-/// The API server of a cluster.
+/// A client for a cluster's API server.
 pub(super) struct Api {
     client: Client,
     server: Url,
@@ -39,24 +41,25 @@ pub(super) struct Api {
     timeout: Duration,
 }
 
-/// One page of a listing. Source: "Retrieving large results sets in chunks" in "Kubernetes API Concepts", documentation of
-/// Kubernetes.
+/// One page of a list response. Source: "Retrieving large results sets in chunks" in "Kubernetes
+/// API Concepts", Kubernetes documentation.
 #[derive(Deserialize)]
 struct Page<T> {
     #[serde(default)]
     metadata: ListMeta,
-    // No default: an answer that is not a list must be an error, not an empty list.
+    // This field has no default, so that a non-list response is an error instead of an empty list.
     items: Vec<T>,
 }
 
 #[derive(Default, Deserialize)]
 struct ListMeta {
-    /// The token of the next page; empty: this is the last page.
+    /// The token for the next page. It is empty on the last page.
     #[serde(default, rename = "continue")]
     next: String,
 }
 
-/// The body of an error. Source: "Status", common definitions in the API reference of Kubernetes.
+/// The body of an error response. Source: "Status", common definitions in the Kubernetes API
+/// reference.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Status {
@@ -85,12 +88,13 @@ impl Status {
         serde_json::from_slice(body).unwrap_or_default()
     }
 
-    /// Returns true if the object does not exist. A 404 from a server that is not Kubernetes does not say that.
+    /// Returns whether the status reports a missing object of `kind`. A 404 from a non-Kubernetes
+    /// server does not count.
     pub(super) fn is_missing(&self, kind: &str) -> bool {
         self.code == 404 && self.details.as_ref().is_some_and(|details| details.kind == kind)
     }
 
-    /// The message of the first cause with this reason.
+    /// Returns the message of the first cause with the given reason.
     pub(super) fn cause(&self, reason: &str) -> Option<&str> {
         let causes = &self.details.as_ref()?.causes;
         causes.iter().find(|cause| cause.reason == reason).map(|cause| cause.message.as_str())
@@ -107,7 +111,8 @@ impl Api {
         let url = Url::parse(server).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
         let url = url.ok_or_else(|| {
             format!(
-                "the cluster's server {server:?} is not a URL; write one like https://10.0.0.1:6443 into the kubeconfig"
+                "the cluster's server {server:?} is not a URL; set one like \
+                 https://10.0.0.1:6443 in the kubeconfig"
             )
         })?;
         Ok(Self {
@@ -123,16 +128,17 @@ impl Api {
         &self.clock
     }
 
-    /// A request for `path`. Its segments are escaped.
+    /// Builds an authenticated request for `path`, escaping each segment.
     async fn request(
         &self,
         method: Method,
         path: &[&str],
     ) -> Result<RequestBuilder, SchedulerError> {
-        // With an empty name, DELETE would delete all objects of the kind. `Url` drops segments of dots.
+        // With an empty name, DELETE would delete all objects of the kind. `Url` also drops `.` and
+        // `..` segments.
         if path.iter().any(|part| matches!(*part, "" | "." | "..")) {
             let message = format!(
-                "/{} has an empty part or one of dots; give the object's name",
+                "/{} has an empty, `.` or `..` path segment; specify the object's name",
                 path.join("/")
             );
             return Err(SchedulerError::Refused(message));
@@ -150,15 +156,16 @@ impl Api {
         })
     }
 
-    async fn ask(&self, request: RequestBuilder) -> Result<Reply, SchedulerError> {
+    async fn send(&self, request: RequestBuilder) -> Result<Reply, SchedulerError> {
         exchange(request, &self.clock, self.timeout).await.map_err(|loss| {
             SchedulerError::Failed(match loss {
-                Loss::NotSent(why) => format!(
+                TransportError::NotSent(why) => format!(
                     "cannot connect to the API server {}: {why}; check the network, and `server` in the kubeconfig",
                     self.server
                 ),
-                Loss::Lost(why) => format!(
-                    "no complete answer from the API server {}: {why}; check its load and its log",
+                TransportError::Lost(why) => format!(
+                    "no complete response from the API server {}: {why}; check its load and its \
+                     log",
                     self.server
                 ),
             })
@@ -166,11 +173,11 @@ impl Api {
     }
 
     pub(super) async fn get(&self, path: &[&str]) -> Result<Reply, SchedulerError> {
-        self.ask(self.request(Method::GET, path).await?).await
+        self.send(self.request(Method::GET, path).await?).await
     }
 
     pub(super) async fn post(&self, path: &[&str], body: &Value) -> Result<Reply, SchedulerError> {
-        self.ask(self.request(Method::POST, path).await?.json(body)).await
+        self.send(self.request(Method::POST, path).await?.json(body)).await
     }
 
     pub(super) async fn delete(
@@ -178,7 +185,7 @@ impl Api {
         path: &[&str],
         options: &Value,
     ) -> Result<Reply, SchedulerError> {
-        self.ask(self.request(Method::DELETE, path).await?.json(options)).await
+        self.send(self.request(Method::DELETE, path).await?.json(options)).await
     }
 
     pub(super) async fn patch(
@@ -191,29 +198,32 @@ impl Api {
             Patch::Strategic => "application/strategic-merge-patch+json",
         };
         let request = self.request(Method::PATCH, path).await?.header(CONTENT_TYPE, kind);
-        self.ask(request.body(body.to_string())).await
+        self.send(request.body(body.to_string())).await
     }
 
-    /// Lists the objects of a kind that match a field selector; empty: all. Keeps only what `keep` returns, page by page.
+    /// Lists the objects of `kind` that match a field selector, or all if it is empty. `keep`
+    /// filters and maps each page as it arrives.
     pub(super) async fn list<T: DeserializeOwned, U>(
         &self,
         kind: &str,
         selector: &str,
         keep: impl Fn(T) -> Option<U> + Sync,
     ) -> Result<Vec<U>, SchedulerError> {
-        for _ in 0..LISTINGS {
-            if let Some(items) = self.listed(kind, selector, &keep).await? {
+        for _ in 0..LIST_ATTEMPTS {
+            if let Some(items) = self.list_once(kind, selector, &keep).await? {
                 return Ok(items);
             }
         }
         let message = format!(
-            "the API server dropped the list of {kind} {LISTINGS} times before its last page was read; check its load"
+            "the list of {kind} expired {LIST_ATTEMPTS} times before its last page was read; check \
+             the API server's load"
         );
         Err(SchedulerError::Failed(message))
     }
 
-    /// One attempt; none: the server no longer has the later pages, so that the listing has to start again.
-    async fn listed<T: DeserializeOwned, U>(
+    /// Reads all pages once. Returns `None` if the `continue` token expired, so that the list must
+    /// restart.
+    async fn list_once<T: DeserializeOwned, U>(
         &self,
         kind: &str,
         selector: &str,
@@ -224,7 +234,7 @@ impl Api {
             let query = [("limit", PAGE), ("fieldSelector", selector), ("continue", &next)];
             let query = query.into_iter().filter(|(_, value)| !value.is_empty());
             let request = self.request(Method::GET, &["api", "v1", kind]).await?;
-            let reply = self.ask(request.query(&query.collect::<Vec<_>>())).await?;
+            let reply = self.send(request.query(&query.collect::<Vec<_>>())).await?;
             if reply.status == StatusCode::GONE {
                 return Ok(None);
             }
@@ -236,13 +246,14 @@ impl Api {
             }
         }
         let message = format!(
-            "the list of {kind} has more than {PAGE_LIMIT} pages; check that the server in the kubeconfig is a Kubernetes"
+            "the list of {kind} has more than {PAGE_LIMIT} pages; check that the server in the \
+             kubeconfig is a Kubernetes API server"
         );
         Err(SchedulerError::Failed(message))
     }
 }
 
-/// Reads the object in an answer.
+/// Decodes the object in a 200 response, or converts any other response to an error.
 pub(super) fn decode<T: DeserializeOwned>(reply: &Reply) -> Result<T, SchedulerError> {
     if reply.status != StatusCode::OK {
         return Err(refused(reply));
@@ -250,32 +261,35 @@ pub(super) fn decode<T: DeserializeOwned>(reply: &Reply) -> Result<T, SchedulerE
     serde_json::from_slice(&reply.body).map_err(|error| {
         let error = quote(error.to_string().as_bytes());
         SchedulerError::Failed(format!(
-            "cannot read the API server's answer: {error}; check that the server in the kubeconfig is a Kubernetes"
+            "cannot decode the API server's response: {error}; check that the server in the \
+             kubeconfig is a Kubernetes API server"
         ))
     })
 }
 
-/// Turns an error answer into an error that says what to do.
+/// Converts an error response to an error that includes the remedy.
 pub(super) fn refused(reply: &Reply) -> SchedulerError {
     let status = Status::read(&reply.body);
-    let words = if status.message.is_empty() { &reply.body[..] } else { status.message.as_bytes() };
-    let words = quote(words);
+    let detail =
+        if status.message.is_empty() { &reply.body[..] } else { status.message.as_bytes() };
+    let detail = quote(detail);
     match reply.status {
         StatusCode::UNAUTHORIZED => SchedulerError::Refused(format!(
-            "the API server does not accept our token or certificate ({words}); make a token: kubectl create token navarch-scheduler"
+            "the API server rejected Navarch's token or certificate ({detail}); create a token: \
+             kubectl create token navarch-scheduler"
         )),
-        // Admission webhooks refuse with the same code. Only RBAC says what a user cannot do.
-        StatusCode::FORBIDDEN if words.contains(" cannot ") => SchedulerError::Refused(format!(
-            "{words}; apply deploy/kubernetes/scheduler.yaml, with the namespace of that account in its last line"
+        // Admission webhooks also return 403, but only RBAC denials contain "cannot".
+        StatusCode::FORBIDDEN if detail.contains(" cannot ") => SchedulerError::Refused(format!(
+            "{detail}; apply deploy/kubernetes/scheduler.yaml, with the namespace of that account in its last line"
         )),
         StatusCode::NOT_FOUND if status.code == 0 => SchedulerError::Refused(format!(
-            "the server is not a Kubernetes API server ({words}); correct `server` in the kubeconfig"
+            "the server is not a Kubernetes API server ({detail}); correct `server` in the kubeconfig"
         )),
-        // A concurrent change or an overloaded server: a later call may succeed.
+        // These codes mean a concurrent change or an overloaded server, so a retry may succeed.
         StatusCode::CONFLICT | StatusCode::GONE | StatusCode::TOO_MANY_REQUESTS => {
-            SchedulerError::Failed(words)
+            SchedulerError::Failed(detail)
         }
-        code if code.is_client_error() => SchedulerError::Refused(words),
-        code => SchedulerError::Failed(format!("the API server answers {code}: {words}")),
+        code if code.is_client_error() => SchedulerError::Refused(detail),
+        code => SchedulerError::Failed(format!("the API server returned {code}: {detail}")),
     }
 }

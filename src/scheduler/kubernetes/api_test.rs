@@ -8,9 +8,8 @@ fn page(names: &[&str], next: &str) -> (u16, Value) {
     (200, json!({ "metadata": { "continue": next }, "items": items.collect::<Vec<_>>() }))
 }
 
-/// Without it nodes would be missing, or twice there, after the server has dropped the rest of a long list.
 #[tokio::test]
-async fn a_list_starts_again_when_its_pages_are_gone() {
+async fn list_restarts_when_continue_token_expires() {
     let gone = (410, json!({ "kind": "Status", "code": 410, "reason": "Expired" }));
     let nodes = [page(&["a", "b"], "more"), gone, page(&["a"], "more"), page(&["c"], "")];
     let (scheduler, script, _folder) = client([&nodes[..], &[page(&[], "")]].concat()).await;
@@ -22,13 +21,14 @@ async fn a_list_starts_again_when_its_pages_are_gone() {
     assert_eq!(requests[..4], [first, next, first, next]);
 }
 
-/// Without it a busy cluster would seem empty when something else answers, or a typing error would delete all nodes.
+/// A response from another server must not make a busy cluster look empty, and an empty name must
+/// not delete all nodes.
 #[tokio::test]
-async fn what_is_no_answer_is_an_error_that_says_what_to_do() {
+async fn invalid_responses_and_node_names_yield_errors_with_a_remedy() {
     for (answer, remedy) in [
         (
             (200, json!({ "status": "ok" })),
-            "check that the server in the kubeconfig is a Kubernetes",
+            "check that the server in the kubeconfig is a Kubernetes API server",
         ),
         ((404, json!("no such page")), "correct `server` in the kubeconfig"),
         ((401, json!({ "message": "Unauthorized" })), "kubectl create token navarch-scheduler"),
@@ -43,6 +43,6 @@ async fn what_is_no_answer_is_an_error_that_says_what_to_do() {
         assert!(matches!(&error, SchedulerError::Refused(why) if why.contains("name")), "{error}");
     }
     assert!(script.lock().unwrap().requests.is_empty());
-    // Another server's 404 does not say that the node is gone.
+    // A 404 from a non-Kubernetes server does not prove that the node is gone.
     scheduler.remove("a").await.unwrap_err();
 }

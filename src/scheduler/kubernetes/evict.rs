@@ -4,62 +4,71 @@ use serde_json::json;
 
 use super::{
     api::{Api, Status, refused},
-    pod::{NOT_ENDED, Pod, Role},
+    pod::{NOT_TERMINATED, Pod, Role},
 };
 use crate::{Eviction, SchedulerError};
 
-/// How many Pods a message names.
+/// The maximum number of Pods listed in an error message.
 const NAMED: usize = 3;
 
-/// What became of the request to end a Pod.
+/// The result of a request to evict or delete a Pod.
 enum Outcome {
     Gone,
-    Ending,
+    Terminating,
     Refused(String),
 }
 
-/// Tells Pods to leave a node.
+/// Evicts Pods from a node.
 ///
-/// The caller ends a drain when this succeeds and the last snapshot has no work on the node. Small Pods are work only while
-/// they end, and that snapshot may be older than their end. So this fails while such a Pod ends.
+/// The caller completes a drain when this call succeeds and the last snapshot shows no work on the
+/// node. Small Pods count as work only while terminating, and that snapshot may predate their
+/// eviction. This call therefore fails while such a Pod is terminating.
 pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
     let has_to_leave = |pod: Pod| {
         let leaves = match (eviction, pod.role()) {
-            (_, Role::OfNode) | (Eviction::Graceful, Role::Stays) => false,
-            (_, Role::Moves) | (Eviction::Everything, Role::Stays) => true,
+            (_, Role::NodeBound) | (Eviction::Graceful, Role::RunToCompletion) => false,
+            (_, Role::Reschedulable) | (Eviction::Everything, Role::RunToCompletion) => true,
         };
         leaves.then_some(pod)
     };
-    let selector = format!("spec.nodeName={node},{NOT_ENDED}");
+    let selector = format!("spec.nodeName={node},{NOT_TERMINATED}");
     let pods = api.list("pods", &selector, has_to_leave).await?;
-    let (mut refusals, mut ending) = (Vec::new(), Vec::new());
+    let (mut refusals, mut terminating) = (Vec::new(), Vec::new());
     for pod in &pods {
-        let was_ending = pod.is_ending();
-        let outcome = if was_ending { Outcome::Ending } else { end(api, pod, eviction).await? };
+        let was_terminating = pod.is_terminating();
+        let outcome = if was_terminating {
+            Outcome::Terminating
+        } else {
+            evict_pod(api, pod, eviction).await?
+        };
         match outcome {
             Outcome::Gone => {}
             Outcome::Refused(why) => refusals.push(format!("{}: {why}", pod.id())),
-            // Every snapshot shows it as work.
-            Outcome::Ending if pod.is_always_work() => {}
-            // A Pod that never ends must not hold up a drain whose deadline has passed.
-            Outcome::Ending if was_ending && eviction == Eviction::Everything => {}
-            Outcome::Ending => ending.push(pod.id()),
+            // The drain already waits for this Pod, because every snapshot lists it as work.
+            Outcome::Terminating if pod.is_always_work() => {}
+            // A Pod that is stuck terminating must not block a drain whose deadline has passed.
+            Outcome::Terminating if was_terminating && eviction == Eviction::Everything => {}
+            Outcome::Terminating => terminating.push(pod.id()),
         }
     }
     if !refusals.is_empty() {
         return Err(SchedulerError::Failed(first_of(&refusals, "; ")));
     }
-    if !ending.is_empty() {
-        return Err(SchedulerError::Failed(format!("still ending: {}", first_of(&ending, ", "))));
+    if !terminating.is_empty() {
+        return Err(SchedulerError::Failed(format!(
+            "still terminating: {}",
+            first_of(&terminating, ", ")
+        )));
     }
     Ok(())
 }
 
-/// Source: "API-initiated Eviction", documentation of Kubernetes.
-async fn end(api: &Api, pod: &Pod, eviction: Eviction) -> Result<Outcome, SchedulerError> {
+/// Evicts one Pod, and deletes it if the eviction is refused after the deadline. Source:
+/// "API-initiated Eviction", Kubernetes documentation.
+async fn evict_pod(api: &Api, pod: &Pod, eviction: Eviction) -> Result<Outcome, SchedulerError> {
     let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
     let path = ["api", "v1", "namespaces", namespace, "pods", name];
-    // A StatefulSet gives the next Pod the same name, perhaps on another node.
+    // The UID precondition protects a StatefulSet's replacement Pod, which has the same name.
     let this_pod = json!({ "preconditions": { "uid": pod.metadata.uid } });
     let body = json!({
         "apiVersion": "policy/v1",
@@ -72,28 +81,31 @@ async fn end(api: &Api, pod: &Pod, eviction: Eviction) -> Result<Outcome, Schedu
         Outcome::Refused(why) if eviction == Eviction::Everything => why,
         outcome => return Ok(outcome),
     };
-    // The machine goes in any case. A deleted Pod at least gets its grace period. The page above advises to delete Pods
-    // that cannot be evicted, and so does `kubectl drain --disable-eviction`.
+    // The machine is terminated anyway, and a deleted Pod at least gets its grace period. The
+    // source above recommends deleting Pods that cannot be evicted, as
+    // `kubectl drain --disable-eviction` does.
     let reply = api.delete(&path, &this_pod).await?;
     Ok(match outcome(&reply)? {
         Outcome::Refused(delete) => {
-            Outcome::Refused(format!("{why}; deleting it failed, too: {delete}"))
+            Outcome::Refused(format!("{why}; deleting the Pod also failed: {delete}"))
         }
         outcome => outcome,
     })
 }
 
-/// Reads the answer to an eviction or a deletion.
+/// Interprets the response to an eviction or a deletion.
 fn outcome(reply: &Reply) -> Result<Outcome, SchedulerError> {
     let status = Status::read(&reply.body);
     Ok(match reply.status {
-        code if code.is_success() => Outcome::Ending,
+        code if code.is_success() => Outcome::Terminating,
         StatusCode::UNAUTHORIZED => return Err(refused(reply)),
         StatusCode::NOT_FOUND if status.is_missing("pods") => Outcome::Gone,
-        // Another Pod has this name now. The next listing shows whether it is on the node.
-        StatusCode::CONFLICT => Outcome::Ending,
-        // The namespace is being deleted, and its Pods with it. `kubectl drain` waits for them, too.
-        StatusCode::FORBIDDEN if status.cause("NamespaceTerminating").is_some() => Outcome::Ending,
+        // A different Pod has taken this name. The next list shows whether it is on the node.
+        StatusCode::CONFLICT => Outcome::Terminating,
+        // The namespace is being deleted along with its Pods. `kubectl drain` also waits for them.
+        StatusCode::FORBIDDEN if status.cause("NamespaceTerminating").is_some() => {
+            Outcome::Terminating
+        }
         _ => Outcome::Refused(match status.cause("DisruptionBudget") {
             Some(budget) => quote(budget.as_bytes()),
             None => refused(reply).to_string(),
@@ -101,7 +113,7 @@ fn outcome(reply: &Reply) -> Result<Outcome, SchedulerError> {
     })
 }
 
-/// The first texts, and how many more there are.
+/// Joins the first few texts and appends the number omitted.
 fn first_of(texts: &[String], separator: &str) -> String {
     let named = texts[..texts.len().min(NAMED)].join(separator);
     match texts.len().saturating_sub(NAMED) {

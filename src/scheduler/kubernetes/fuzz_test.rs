@@ -24,9 +24,8 @@ const WORDS: [&str; 12] = [
     "Unschedulable",
 ];
 
-/// Without it an odd answer of the API server could crash the leader, and then each new one.
 #[test]
-fn fuzz_answers_are_understood_or_quoted() {
+fn fuzz_kubernetes_responses_decode_or_yield_short_printable_errors() {
     let pod = r#"{"metadata":{"namespace":"web","name":"a","uid":"u","deletionTimestamp":"2026-11-27T10:00:00Z",
         "ownerReferences":[{"kind":"Job","name":"j","controller":true}]},"spec":{"activeDeadlineSeconds":9,
         "initContainers":[{"restartPolicy":"Always","resources":{"limits":{"nvidia.com/gpu":"4294967295"}}}],
@@ -49,8 +48,8 @@ fn fuzz_answers_are_understood_or_quoted() {
                 date_ms: None,
                 body: body.to_vec(),
             };
-            let said = refused(&reply).to_string();
-            assert!(said.len() < 2_000 && !said.chars().any(char::is_control), "{said:?}");
+            let message = refused(&reply).to_string();
+            assert!(message.len() < 2_000 && !message.chars().any(char::is_control), "{message:?}");
             let _ = Status::read(body).is_missing("nodes");
             let _ = decode::<Node>(&reply).map(Node::describe);
             if let Ok(pod) = decode::<Pod>(&reply) {

@@ -8,10 +8,11 @@ use super::{
 };
 use crate::SchedulerError;
 
-/// How often the change is tried while others change the same node.
+/// The maximum number of attempts at a taint update that conflicts with other writers.
 const ATTEMPTS: usize = 5;
 
-/// A node's taints as they are, with all their fields, because a patch replaces the whole list.
+/// A node with its taints as raw JSON. All their fields are kept, because a patch replaces the
+/// whole list.
 #[derive(Deserialize)]
 struct TaintedNode {
     metadata: Metadata,
@@ -39,7 +40,8 @@ struct Spec {
     taints: Vec<Value>,
 }
 
-/// Sets our taint and its reason, or removes both. There is nothing to do for a node that does not exist.
+/// Sets Navarch's taint and reason annotation, or removes both if `reason` is `None`. A missing
+/// node is not an error.
 pub(super) async fn set_taint(
     api: &Api,
     node: &str,
@@ -53,18 +55,19 @@ pub(super) async fn set_taint(
         }
         let Some(patch) = patch(decode(&reply)?, reason) else { return Ok(()) };
         let reply = api.patch(&path, (Patch::Merge, &patch)).await?;
-        // Others changed or deleted the node: read it again.
+        // If another client modified or deleted the node, the loop reads it again.
         if !matches!(reply.status, StatusCode::CONFLICT | StatusCode::NOT_FOUND) {
             return decode::<IgnoredAny>(&reply).map(drop);
         }
     }
     let message = format!(
-        "others changed node {node} {ATTEMPTS} times while its taint {TAINT} was to change; find out who writes to it so often"
+        "node {node} was modified concurrently {ATTEMPTS} times while updating its taint \
+         {TAINT}; find out which client writes to it so often"
     );
     Err(SchedulerError::Failed(message))
 }
 
-/// The patch that is needed, if any. It keeps the taints of others.
+/// Returns the required patch, or `None` if nothing changes. Other taints are preserved.
 fn patch(node: TaintedNode, reason: Option<&str>) -> Option<Value> {
     let TaintedNode { metadata, spec: Spec { mut taints } } = node;
     let is_ours = |taint: &Value| taint["key"] == TAINT;
@@ -76,7 +79,7 @@ fn patch(node: TaintedNode, reason: Option<&str>) -> Option<Value> {
     if reason.is_some() {
         taints.push(json!({ "key": TAINT, "effect": "NoSchedule" }));
     }
-    // With the version, the server answers 409 if the node has changed since we read it.
+    // With the resource version set, the server returns 409 if the node changed after it was read.
     let version = metadata.resource_version;
     let metadata = json!({ "resourceVersion": version, "annotations": { REASON: reason } });
     Some(json!({ "metadata": metadata, "spec": { "taints": taints } }))
@@ -86,9 +89,8 @@ fn patch(node: TaintedNode, reason: Option<&str>) -> Option<Value> {
 mod tests {
     use super::*;
 
-    /// Without it we would remove the taints of others, or write to a node that needs no change.
     #[test]
-    fn only_our_taint_comes_and_goes() {
+    fn taint_patch_changes_only_navarchs_taint() {
         let node = |taints: Value, reason: Value| {
             let metadata = json!({ "resourceVersion": "7", "annotations": { REASON: reason } });
             serde_json::from_value(json!({ "metadata": metadata, "spec": { "taints": taints } }))

@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 
 use super::{Kubernetes, KubernetesOptions};
 
-/// The answers that a server gives next, and the requests that it got.
+/// The mock server's remaining responses and the requests that it has received.
 #[derive(Default)]
 pub(super) struct Script {
     answers: Vec<(StatusCode, Value)>,
@@ -35,7 +35,7 @@ async fn answer(
     (status, body.to_string())
 }
 
-/// A client of a server that gives these answers, one after the other.
+/// Starts a mock server that returns `answers` in order, and returns a client for it.
 pub(super) async fn client(
     answers: Vec<(u16, Value)>,
 ) -> (Kubernetes, Arc<Mutex<Script>>, TempDir) {

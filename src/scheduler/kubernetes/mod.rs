@@ -1,30 +1,31 @@
-//! Kubernetes, by its API.
+//! The Kubernetes scheduler integration.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `api` | requests, listings in pages, errors |
-//! | `node` | which machine a node is, and who has cordoned it |
-//! | `pod` | which Pods are work, and which of them move |
-//! | `waiting` | machines that waiting Pods need |
-//! | `hold`, `evict`, `health` | changes of nodes and Pods |
+//! | `api` | requests, paginated lists and errors |
+//! | `node` | a node's machine IDs and cordon state |
+//! | `pod` | which Pods count as work, and which can be rescheduled |
+//! | `waiting` | the machines that pending Pods need |
+//! | `hold`, `evict`, `health` | updates to nodes and Pods |
 //!
-//! # Which Pods are work
+//! # Which Pods count as work
 //!
-//! A machine is kept for Pods whose work would be lost, and for Pods that use GPUs. Small Pods like those of `CoreDNS` start
-//! again elsewhere. If they counted as work, no pool would ever shrink.
+//! A machine is kept for Pods whose progress would be lost, and for Pods that use GPUs. Small Pods,
+//! such as those of `CoreDNS`, are rescheduled elsewhere. If they counted as work, no pool would
+//! ever scale down.
 //!
-//! | Pod | is work | leaves with [`Eviction::Graceful`] |
+//! | Pod | counts as work | evicted by [`Eviction::Graceful`] |
 //! |---|---|---|
-//! | of a `DaemonSet`, static, or ended | no | no |
-//! | of a `ReplicaSet`, `StatefulSet` or `ReplicationController`, without GPUs | only while it ends on a cordoned node | yes |
-//! | the same, and it tolerates our taint: it would return | no | no |
-//! | the same, with GPUs | yes | yes |
-//! | of a `Job` or another owner, or without an owner | yes | no: it may end |
-//! | annotated `safe-to-evict: "false"` or `do-not-disrupt: "true"` | yes | no: it may end |
+//! | owned by a `DaemonSet`, static, or terminated | no | no |
+//! | owned by a `ReplicaSet`, `StatefulSet` or `ReplicationController`, without GPUs | only while terminating on a cordoned node | yes |
+//! | the same, but tolerates Navarch's taint and would return | no | no |
+//! | the same owners, with GPUs | yes | yes |
+//! | owned by a `Job` or another kind, or without an owner | yes | no, it may finish |
+//! | annotated `safe-to-evict: "false"` or `do-not-disrupt: "true"` | yes | no, it may finish |
 //!
-//! So a node without work may still have small Pods that must leave. [`Scheduler::evict`] names them and fails until they are
-//! gone, or at the deadline, until they are told to end. With [`Eviction::Everything`], all Pods leave but those of the first
-//! and third row.
+//! A node without work may therefore still have small Pods to evict. [`Scheduler::evict`] fails
+//! with their names until they are gone or, after the deadline, until they are terminating.
+//! [`Eviction::Everything`] evicts all Pods except those in the first and third rows.
 
 mod api;
 #[cfg(test)]
@@ -58,49 +59,49 @@ use serde_json::json;
 use self::{
     api::{Api, Status, refused},
     node::Node,
-    pod::{NOT_ENDED, Pod},
+    pod::{NOT_TERMINATED, Pod},
     waiting::MachineRequest,
 };
 use crate::{Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Work};
 
-/// Which cluster is asked.
+/// Options for connecting to a Kubernetes cluster.
 pub struct KubernetesOptions {
-    /// A file like that of `kubectl`; none: the cluster whose Pod this process is.
+    /// The path of a kubeconfig file. If `None`, the in-cluster configuration is used.
     pub kubeconfig: Option<PathBuf>,
-    /// The context of that file; empty: its current one.
+    /// The kubeconfig context. An empty string selects the current context.
     pub context: String,
-    /// Limit of one call.
+    /// The timeout for one API request.
     pub timeout: Duration,
-    /// Where time comes from.
+    /// The clock for timeouts and timestamps.
     pub clock: Clock,
-    /// Where a Pod finds its cluster.
+    /// The environment variables from which the in-cluster configuration is read.
     pub environment: Environment,
 }
 
-/// A cluster of Kubernetes.
+/// A scheduler client for a Kubernetes cluster.
 pub struct Kubernetes {
     api: Api,
 }
 
-/// What a Pod adds to a snapshot.
+/// A Pod's contribution to a snapshot.
 enum PodEntry {
-    /// Work on the node with this index.
+    /// The Pod is work on the node with this index.
     Runs(usize, Work),
     Waits(MachineRequest),
 }
 
 impl Kubernetes {
-    /// Connects to nothing yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
     ///
-    /// If no client can be made of the options.
+    /// Returns an error if the options or the kubeconfig are invalid.
     pub fn new(options: KubernetesOptions) -> Result<Self, SchedulerError> {
         Api::new(options).map(|api| Self { api }).map_err(SchedulerError::Refused)
     }
 }
 
-/// What a Pod adds to a snapshot of these nodes. `names` has their indexes.
+/// Classifies a Pod for the snapshot. `names` maps node names to indexes in `nodes`.
 fn entry(
     pod: &Pod,
     nodes: &[SchedulerNode],
@@ -110,7 +111,7 @@ fn entry(
     if pod.spec.node_name.is_empty() {
         return MachineRequest::of(pod).map(PodEntry::Waits);
     }
-    // A node that joined after the listing of nodes is in the next snapshot.
+    // A node that joined after the nodes were listed appears in the next snapshot.
     let index = *names.get(pod.spec.node_name.as_str())?;
     let node = &nodes[index];
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
@@ -129,7 +130,7 @@ impl Scheduler for Kubernetes {
         let names = nodes.iter().enumerate().map(|(index, node)| (node.name.as_str(), index));
         let names: HashMap<_, _> = names.collect();
         let keep = |pod: Pod| entry(&pod, &nodes, &names, now_ms);
-        let entries = self.api.list("pods", NOT_ENDED, keep).await?;
+        let entries = self.api.list("pods", NOT_TERMINATED, keep).await?;
         let mut requests: BTreeMap<MachineRequest, u32> = BTreeMap::new();
         for entry in entries {
             match entry {
@@ -163,6 +164,6 @@ impl Scheduler for Kubernetes {
     }
 
     async fn tell_health(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
-        health::tell(&self.api, node, why).await
+        health::update_condition(&self.api, node, why).await
     }
 }

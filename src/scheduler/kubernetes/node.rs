@@ -4,23 +4,25 @@ use serde::Deserialize;
 
 use crate::SchedulerNode;
 
-/// Our taint, which keeps new Pods away. `spec.unschedulable` is for people.
+/// Navarch's taint, which prevents new Pods from being scheduled. `spec.unschedulable` is left to
+/// operators.
 pub(super) const TAINT: &str = "navarch.dev/cordoned";
-/// The annotation with the reason of our taint.
+/// The annotation that holds the reason for Navarch's taint.
 pub(super) const REASON: &str = "navarch.dev/reason";
-/// A label for the machine's id, for clusters whose nodes have no provider id.
+/// The label that holds the instance ID, for clusters whose nodes have no provider ID.
 const INSTANCE: &str = "navarch.dev/instance";
 const HOST: &str = "kubernetes.io/hostname";
 
-/// Taints of other programs on nodes that they are about to remove. Sources: package `taints` of cluster-autoscaler;
-/// "Disruption", documentation of Karpenter, which used the last one before release 1.0.
+/// The taints that other autoscalers set on nodes that they are about to remove. Sources: package
+/// `taints` of cluster-autoscaler; "Disruption", Karpenter documentation. Karpenter used the last
+/// taint before release 1.0.
 const OTHERS: [(&str, &str); 3] = [
-    ("ToBeDeletedByClusterAutoscaler", "cluster-autoscaler removes it"),
-    ("karpenter.sh/disrupted", "Karpenter removes it"),
-    ("karpenter.sh/disruption", "Karpenter removes it"),
+    ("ToBeDeletedByClusterAutoscaler", "cluster-autoscaler is removing it"),
+    ("karpenter.sh/disrupted", "Karpenter is removing it"),
+    ("karpenter.sh/disruption", "Karpenter is removing it"),
 ];
 
-/// A node, as far as we read it.
+/// The fields of a Kubernetes Node that Navarch reads.
 #[derive(Deserialize)]
 pub(super) struct Node {
     metadata: Metadata,
@@ -44,7 +46,8 @@ struct Metadata {
 struct Annotations {
     #[serde(rename = "navarch.dev/reason")]
     reason: String,
-    /// `kubectl cordon` takes no reason, so people write theirs here.
+    /// The annotation in which operators record a cordon reason, because `kubectl cordon` takes
+    /// none.
     #[serde(rename = "kubernetes.io/description")]
     description: String,
 }
@@ -79,8 +82,9 @@ struct Condition {
 }
 
 impl Status {
-    /// The kubelet itself sets Ready to True or False. The node controller sets it to Unknown when the kubelet is silent. Source:
-    /// "Node Status", documentation of Kubernetes.
+    /// Returns whether the kubelet is reporting. The kubelet sets Ready to True or False, and the
+    /// node controller sets it to Unknown when reports stop. Source: "Node Status", Kubernetes
+    /// documentation.
     fn kubelet_responds(&self) -> bool {
         let mut ready = self.conditions.iter().filter(|condition| condition.r#type == "Ready");
         ready.any(|condition| matches!(condition.status.as_str(), "True" | "False"))
@@ -94,12 +98,12 @@ struct Address {
 }
 
 impl Node {
-    /// The node without its work, which the listing of Pods shows.
+    /// Converts the Node to a scheduler node. Its work is added later from the Pod list.
     pub(super) fn describe(self) -> SchedulerNode {
         let Self { metadata: Metadata { name, labels, annotations }, spec, status } = self;
         let has = |key: &str| spec.taints.iter().any(|taint| taint.key == key);
         let others = OTHERS.iter().find(|(key, _)| has(key)).map(|(_, why)| (*why).to_owned());
-        let by_hand = spec.unschedulable.then(|| match annotations.description.as_str() {
+        let manual = spec.unschedulable.then(|| match annotations.description.as_str() {
             "" => "it is cordoned in Kubernetes".to_owned(),
             reason => reason.to_owned(),
         });
@@ -113,10 +117,10 @@ impl Node {
             hosts: unique(hosts),
             is_there: true,
             is_responding: status.kubelet_responds(),
-            // The kubelet registers the node. So it can be deleted with its machine.
+            // The kubelet registers the node, so it can be deleted with its machine.
             is_dynamic: true,
             cordoned_by_us: has(TAINT).then_some(annotations.reason),
-            cordoned_by_others: others.or(by_hand),
+            cordoned_by_others: others.or(manual),
             name,
             labels,
             ..SchedulerNode::default()
@@ -124,15 +128,17 @@ impl Node {
     }
 }
 
-/// The machine's own id in a provider id like `aws:///eu-1a/i-0abc`; empty: it has none.
+/// Extracts the instance ID from a provider ID like `aws:///eu-1a/i-0abc`. Returns an empty string
+/// if there is no unique ID.
 fn machine_of(provider_id: &str) -> &str {
     let Some((parent, last)) = provider_id.rsplit_once('/') else { return "" };
-    // Azure numbers the machines of each scale set from 0. Such a number is unique only right after the cloud's name.
+    // Azure numbers each scale set's machines from 0, so a numeric ID is unique only if it directly
+    // follows the scheme.
     let is_number = last.bytes().all(|byte| byte.is_ascii_digit());
     if is_number && !parent.ends_with(":/") { "" } else { last }
 }
 
-/// Drops empty and repeated names.
+/// Removes empty and duplicate names.
 fn unique<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut found: Vec<String> = Vec::new();
     for name in names.filter(|name| !name.is_empty()) {
@@ -153,9 +159,8 @@ mod tests {
         serde_json::from_value::<Node>(node).unwrap().describe()
     }
 
-    /// Without it a node would be matched to the wrong machine, or a busy machine would seem idle.
     #[test]
-    fn a_node_says_which_machine_it_is() {
+    fn machine_ids_come_from_provider_id_label_and_node_name() {
         let node = describe(json!({
             "metadata": { "name": "a", "labels": { "navarch.dev/instance": "i-1", "kubernetes.io/hostname": "host" } },
             "spec": { "providerID": "aws:///eu-1a/i-0abc" },
@@ -175,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_responds_while_its_kubelet_reports() {
+    fn node_is_responding_unless_ready_condition_is_unknown_or_missing() {
         for (ready, expected) in [("True", true), ("False", true), ("Unknown", false)] {
             let conditions = json!([
                 { "type": "NavarchHealthy", "status": "True" },
@@ -188,9 +193,8 @@ mod tests {
         assert!(!describe(json!({ "metadata": { "name": "a" } })).is_responding);
     }
 
-    /// Without it we would uncordon nodes that a person has cordoned, or never uncordon our own.
     #[test]
-    fn a_node_says_who_holds_it() {
+    fn navarchs_cordon_is_distinguished_from_other_cordons() {
         let held = |spec: Value| {
             let metadata =
                 json!({ "name": "a", "annotations": { "navarch.dev/reason": "XID 79" } });
@@ -201,10 +205,10 @@ mod tests {
         let others = |why: &str| Some(why.to_owned());
         assert_eq!(held(json!({ "taints": taint("nvidia.com/gpu") })), (None, None));
         assert_eq!(held(json!({ "taints": taint(TAINT) })), (others("XID 79"), None));
-        let by_hand = held(json!({ "unschedulable": true }));
-        assert_eq!(by_hand, (None, others("it is cordoned in Kubernetes")));
+        let manual = held(json!({ "unschedulable": true }));
+        assert_eq!(manual, (None, others("it is cordoned in Kubernetes")));
         let removed =
             held(json!({ "unschedulable": true, "taints": taint("karpenter.sh/disrupted") }));
-        assert_eq!(removed, (None, others("Karpenter removes it")));
+        assert_eq!(removed, (None, others("Karpenter is removing it")));
     }
 }

@@ -6,19 +6,22 @@ use serde::Deserialize;
 use super::node::TAINT;
 use crate::Work;
 
-/// Selects Pods that have not ended. The kubelet sets one of these phases once all containers have stopped, also for a Pod
-/// that is being deleted. Sources: "Field Selectors" and "Pod Lifecycle", documentation of Kubernetes.
-pub(super) const NOT_ENDED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+/// The field selector for Pods that have not terminated. The kubelet sets one of these phases once
+/// all containers have stopped, even for a deleted Pod. Sources: "Field Selectors" and "Pod
+/// Lifecycle", Kubernetes documentation.
+pub(super) const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
-/// Resources that are whole GPUs. Sources: "Schedule GPUs", documentation of Kubernetes; the README of Intel's GPU plugin.
+/// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
+/// of Intel's GPU plugin.
 const GPUS: [&str; 4] = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
-/// Prefixes of these and of resources that are parts of GPUs, like `nvidia.com/mig-1g.10gb`.
+/// The vendor prefixes of GPU resources, including partial GPUs like `nvidia.com/mig-1g.10gb`.
 const VENDORS: [&str; 3] = ["nvidia.com/", "amd.com/", "gpu.intel.com/"];
 
-/// Owners that start an evicted Pod again on another node. A Job does that, too, but loses what the Pod has computed.
-const MOVERS: [&str; 3] = ["ReplicaSet", "StatefulSet", "ReplicationController"];
+/// The owner kinds that recreate an evicted Pod on another node. A Job also does, but loses the
+/// Pod's progress.
+const RESCHEDULING_OWNERS: [&str; 3] = ["ReplicaSet", "StatefulSet", "ReplicationController"];
 
-/// A Pod, as far as we read it.
+/// The fields of a Kubernetes Pod that Navarch reads.
 #[derive(Deserialize)]
 pub(super) struct Pod {
     pub metadata: Metadata,
@@ -49,14 +52,14 @@ pub(super) struct Owner {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Annotations {
-    /// Set for a static Pod, which the kubelet runs from a file. Source: "Well-Known Labels, Annotations and Taints",
-    /// documentation of Kubernetes.
+    /// Set for a static Pod, which the kubelet runs from a file. Source: "Well-Known Labels,
+    /// Annotations and Taints", Kubernetes documentation.
     #[serde(rename = "kubernetes.io/config.mirror")]
     mirror: Option<String>,
-    /// `false`: the Pod must not be moved. Source: the FAQ of cluster-autoscaler.
+    /// If `false`, the Pod must not be evicted. Source: the cluster-autoscaler FAQ.
     #[serde(rename = "cluster-autoscaler.kubernetes.io/safe-to-evict")]
     safe_to_evict: String,
-    /// `true`: the Pod must not be moved. Source: "Disruption", documentation of Karpenter.
+    /// If `true`, the Pod must not be evicted. Source: "Disruption", Karpenter documentation.
     #[serde(rename = "karpenter.sh/do-not-disrupt")]
     do_not_disrupt: String,
 }
@@ -90,7 +93,7 @@ pub(super) struct NodeAffinity {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct NodeSelector {
-    /// A node has to match one of them.
+    /// Alternative terms, of which a node must match at least one.
     pub node_selector_terms: Vec<Term>,
 }
 
@@ -119,7 +122,8 @@ struct Container {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Resources {
-    /// Requests for devices always have a limit, and both are equal. Source: "Schedule GPUs", documentation of Kubernetes.
+    /// The container's limits. A device request always equals its limit. Source: "Schedule GPUs",
+    /// Kubernetes documentation.
     limits: BTreeMap<String, String>,
 }
 
@@ -150,24 +154,25 @@ pub(super) struct Condition {
     pub message: String,
 }
 
-/// What happens to a Pod when its node is drained.
+/// How a drain treats a Pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
-    /// It belongs to the node. Nobody moves it or waits for it.
-    OfNode,
-    /// It starts again elsewhere.
-    Moves,
-    /// Its work would be lost. It may end.
-    Stays,
+    /// The Pod belongs to the node. The drain neither evicts it nor waits for it.
+    NodeBound,
+    /// The Pod is evicted, and its owner recreates it on another node.
+    Reschedulable,
+    /// The Pod is not evicted, because its progress would be lost. The drain waits for it to
+    /// finish.
+    RunToCompletion,
 }
 
 impl Pod {
-    /// `Pod web/front-1`.
+    /// Returns the Pod's display name, such as `Pod web/front-1`.
     pub(super) fn id(&self) -> String {
         format!("Pod {}/{}", self.metadata.namespace, self.metadata.name)
     }
 
-    /// The controller that made it.
+    /// Returns the Pod's controlling owner.
     pub(super) fn owner(&self) -> Option<&Owner> {
         self.metadata.owner_references.iter().find(|owner| owner.controller)
     }
@@ -176,47 +181,50 @@ impl Pod {
         let annotations = &self.metadata.annotations;
         let owner = self.owner().map_or("", |owner| owner.kind.as_str());
         if annotations.mirror.is_some() || owner == "DaemonSet" {
-            return Role::OfNode;
+            return Role::NodeBound;
         }
         let fixed = annotations.safe_to_evict == "false" || annotations.do_not_disrupt == "true";
-        if fixed || !MOVERS.contains(&owner) {
-            return Role::Stays;
+        if fixed || !RESCHEDULING_OWNERS.contains(&owner) {
+            return Role::RunToCompletion;
         }
-        // It would return to the node after each eviction. Karpenter leaves such Pods alone, too.
+        // A Pod that tolerates the taint would return after each eviction. Karpenter also skips
+        // such Pods.
         let returns = self.spec.tolerations.iter().any(Toleration::covers_our_taint);
-        if returns && !self.has_devices() { Role::OfNode } else { Role::Moves }
+        if returns && !self.has_devices() { Role::NodeBound } else { Role::Reschedulable }
     }
 
-    /// Somebody has deleted or evicted it, and its containers may still run.
-    pub(super) fn is_ending(&self) -> bool {
+    /// Returns whether the Pod was deleted or evicted. Its containers may still be running.
+    pub(super) fn is_terminating(&self) -> bool {
         self.metadata.deletion_timestamp.is_some()
     }
 
-    /// The node is kept for it as long as it runs.
+    /// Returns whether the Pod counts as work for as long as it runs.
     pub(super) fn is_always_work(&self) -> bool {
         match self.role() {
-            Role::OfNode => false,
-            Role::Stays => true,
-            Role::Moves => self.has_devices(),
+            Role::NodeBound => false,
+            Role::RunToCompletion => true,
+            Role::Reschedulable => self.has_devices(),
         }
     }
 
-    /// The Pod as work, if it is any. A small Pod that moves is work while it ends on a node that takes no new Pods.
+    /// Returns the Pod as work, or `None` if it does not count. A small reschedulable Pod counts
+    /// only while it terminates on a cordoned node.
     pub(super) fn work(&self, node_is_held: bool, now_ms: u64) -> Option<Work> {
-        let is_leaving = node_is_held && self.is_ending() && self.role() == Role::Moves;
+        let is_leaving =
+            node_is_held && self.is_terminating() && self.role() == Role::Reschedulable;
         let deleted_by_ms = self.metadata.deletion_timestamp.as_deref().and_then(milliseconds);
         let deadline_ms = || {
             let started = self.status.start_time.as_deref().and_then(milliseconds);
             let limit_ms = self.spec.active_deadline_seconds?.saturating_mul(1_000);
             Some(started?.saturating_add(limit_ms))
         };
-        // A time in the past says nothing: the Pod is late.
+        // An end time in the past is dropped, because the Pod is overdue.
         let ends_by_ms = deleted_by_ms.or_else(deadline_ms).filter(|at| *at > now_ms);
         let is_work = is_leaving || self.is_always_work();
         is_work.then(|| Work { id: self.id(), ends_by_ms, ..Work::default() })
     }
 
-    /// It uses GPUs, parts of GPUs, or devices by a resource claim.
+    /// Returns whether the Pod uses GPUs, partial GPUs, or devices from a resource claim.
     fn has_devices(&self) -> bool {
         let is_device = |(name, amount): (&String, &String)| {
             amount != "0" && VENDORS.iter().any(|vendor| name.starts_with(vendor))
@@ -226,8 +234,9 @@ impl Pod {
             || containers.any(|container| container.resources.limits.iter().any(is_device))
     }
 
-    /// The largest number of whole GPUs that it uses at once. Init containers run one by one before the others. Those that
-    /// restart, the sidecars, keep running. Sources: "Init Containers" and "Sidecar Containers", documentation of Kubernetes.
+    /// Returns the Pod's peak number of whole GPUs. Init containers run one at a time before the
+    /// main containers, and sidecars keep running. Sources: "Init Containers" and "Sidecar
+    /// Containers", Kubernetes documentation.
     pub(super) fn gpus(&self) -> u32 {
         let (mut sidecars, mut most) = (0_u32, 0);
         for container in &self.spec.init_containers {
@@ -250,7 +259,8 @@ impl Container {
 }
 
 impl Toleration {
-    /// Source: "Taints and Tolerations", documentation of Kubernetes.
+    /// Returns whether this toleration matches Navarch's taint. Source: "Taints and Tolerations",
+    /// Kubernetes documentation.
     fn covers_our_taint(&self) -> bool {
         let effect = self.effect.is_empty() || self.effect == "NoSchedule";
         let key = match self.operator.as_str() {

@@ -20,9 +20,8 @@ fn container(gpus: u32) -> Value {
     json!({ "resources": { "limits": { "cpu": "500m", "nvidia.com/gpu": gpus.to_string() } } })
 }
 
-/// Without it a small Pod would keep a machine forever, or a machine would go while a long job runs on it.
 #[test]
-fn a_machine_is_kept_for_what_would_be_lost() {
+fn only_gpu_pods_and_non_reschedulable_pods_count_as_work() {
     let small = || json!({ "containers": [{ "resources": {} }] });
     let with_gpus = || json!({ "containers": [container(8)] });
     let part =
@@ -35,19 +34,25 @@ fn a_machine_is_kept_for_what_would_be_lost() {
     let fixed = |name: &str, value: &str| json!({ name: value });
     let safe = "cluster-autoscaler.kubernetes.io/safe-to-evict";
     for (owner, annotations, spec, role, is_work) in [
-        ("DaemonSet", json!({}), with_gpus(), Role::OfNode, false),
-        ("Node", fixed("kubernetes.io/config.mirror", "h"), small(), Role::OfNode, false),
-        ("ReplicaSet", json!({}), small(), Role::Moves, false),
-        ("StatefulSet", json!({}), with_gpus(), Role::Moves, true),
-        ("ReplicaSet", json!({}), part, Role::Moves, true),
-        ("ReplicaSet", json!({}), claims, Role::Moves, true),
-        ("ReplicaSet", json!({}), everywhere(small()), Role::OfNode, false),
-        ("ReplicaSet", json!({}), everywhere(with_gpus()), Role::Moves, true),
-        ("ReplicaSet", fixed(safe, "false"), small(), Role::Stays, true),
-        ("ReplicaSet", fixed(safe, "true"), small(), Role::Moves, false),
-        ("StatefulSet", fixed("karpenter.sh/do-not-disrupt", "true"), small(), Role::Stays, true),
-        ("Job", json!({}), small(), Role::Stays, true),
-        ("", json!({}), small(), Role::Stays, true),
+        ("DaemonSet", json!({}), with_gpus(), Role::NodeBound, false),
+        ("Node", fixed("kubernetes.io/config.mirror", "h"), small(), Role::NodeBound, false),
+        ("ReplicaSet", json!({}), small(), Role::Reschedulable, false),
+        ("StatefulSet", json!({}), with_gpus(), Role::Reschedulable, true),
+        ("ReplicaSet", json!({}), part, Role::Reschedulable, true),
+        ("ReplicaSet", json!({}), claims, Role::Reschedulable, true),
+        ("ReplicaSet", json!({}), everywhere(small()), Role::NodeBound, false),
+        ("ReplicaSet", json!({}), everywhere(with_gpus()), Role::Reschedulable, true),
+        ("ReplicaSet", fixed(safe, "false"), small(), Role::RunToCompletion, true),
+        ("ReplicaSet", fixed(safe, "true"), small(), Role::Reschedulable, false),
+        (
+            "StatefulSet",
+            fixed("karpenter.sh/do-not-disrupt", "true"),
+            small(),
+            Role::RunToCompletion,
+            true,
+        ),
+        ("Job", json!({}), small(), Role::RunToCompletion, true),
+        ("", json!({}), small(), Role::RunToCompletion, true),
     ] {
         let pod = pod(owner, annotations.clone(), spec.clone(), json!({}));
         let found = (pod.role(), pod.work(true, NOW_MS).is_some());
@@ -55,9 +60,9 @@ fn a_machine_is_kept_for_what_would_be_lost() {
     }
 }
 
-/// Without it a machine would go while an evicted Pod still saves its state.
+/// The machine must not be terminated while an evicted Pod is still saving its state.
 #[test]
-fn a_pod_on_its_way_is_work_of_a_node_that_we_hold() {
+fn terminating_small_pod_is_work_only_on_a_cordoned_node() {
     let mut pod = json!({
         "metadata": { "namespace": "web", "name": "one", "deletionTimestamp": "2026-11-27T10:00:30Z",
             "ownerReferences": [{ "kind": "ReplicaSet", "controller": true }] },
@@ -71,17 +76,15 @@ fn a_pod_on_its_way_is_work_of_a_node_that_we_hold() {
     assert_eq!(read(&pod).work(true, NOW_MS).unwrap().ends_by_ms, None);
 }
 
-/// Without it people would not see by when a drain ends.
 #[test]
-fn a_deadline_counts_from_the_start() {
+fn pod_end_time_is_start_time_plus_active_deadline() {
     let spec = json!({ "containers": [{}], "activeDeadlineSeconds": 3600 });
     let pod = pod("Job", json!({}), spec, json!({ "startTime": "2026-11-27T09:30:00Z" }));
     assert_eq!(pod.work(false, NOW_MS).unwrap().ends_by_ms, Some(NOW_MS + 1_800_000));
 }
 
-/// Without it a pool would count GPUs twice that a Pod uses one after the other, or miss some.
 #[test]
-fn gpus_are_those_of_one_moment() {
+fn pod_gpu_request_is_peak_of_init_and_main_containers() {
     let sidecar = |gpus: u32| {
         let mut container = container(gpus);
         container["restartPolicy"] = json!("Always");
@@ -103,9 +106,8 @@ fn waits(reason: &str, message: &str) -> Value {
     json!({ "conditions": [{ "type": "PodScheduled", "status": "False", "reason": reason, "message": message }] })
 }
 
-/// Without it a pool would create machines for Pods that wait for a quota or a volume, or none for those that need GPUs.
 #[test]
-fn demand_is_of_pods_that_no_node_takes() {
+fn only_gpu_pods_unschedulable_for_lack_of_nodes_create_demand() {
     let full = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu.";
     let volume = "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.";
     let need = |spec: Value, status: Value| {
@@ -128,9 +130,9 @@ fn demand_is_of_pods_that_no_node_takes() {
     assert_eq!(need(json!({ "containers": [{}] }), waits("Unschedulable", full)), None);
 }
 
-/// Without it a DaemonSet whose Pods find no free GPU would have a pool grow without end: each new node brings one more.
+/// Each new node gets another DaemonSet Pod, so counting them would grow the pool without bound.
 #[test]
-fn pods_for_one_node_need_no_machine() {
+fn daemon_set_and_node_pinned_pods_create_no_demand() {
     let full = || waits("Unschedulable", "Insufficient nvidia.com/gpu.");
     let spec = json!({ "containers": [container(1)] });
     assert_eq!(MachineRequest::of(&pod("DaemonSet", json!({}), spec.clone(), full())), None);
@@ -139,13 +141,12 @@ fn pods_for_one_node_need_no_machine() {
     pinned["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"] =
         json!({ "nodeSelectorTerms": [{ "matchFields": [name] }] });
     let request = MachineRequest::of(&pod("Job", json!({}), pinned, full())).unwrap();
-    // No pool has this label.
+    // No pool has this label, so the Pod creates no demand.
     assert_eq!(request.work(1).node_labels["metadata.name"], "a");
 }
 
-/// Without it the wrong pool would create machines.
 #[test]
-fn labels_are_those_that_a_node_must_have() {
+fn required_labels_come_from_node_selector_and_single_value_affinity() {
     let expression = |key: &str, operator: &str, values: &[&str]| json!({ "key": key, "operator": operator, "values": values });
     let labels = |terms: Value| {
         let spec = json!({

@@ -3,11 +3,13 @@ use std::collections::BTreeMap;
 use super::pod::{Pod, Role, Term};
 use crate::WaitingWork;
 
-/// Every machine of Navarch runs Linux. These labels are ignored, so that pools need not list them.
+/// Node selector labels that are ignored because every Navarch machine runs Linux, so that pools
+/// need not list them.
 const LINUX: [(&str, &str); 2] =
     [("kubernetes.io/os", "linux"), ("beta.kubernetes.io/os", "linux")];
 
-/// The machine that a waiting Pod needs. Pods of one owner with equal requests are counted together.
+/// The machine that a pending Pod needs. Pods with the same owner and equal requests are counted
+/// together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct MachineRequest {
     id: String,
@@ -17,17 +19,18 @@ pub(super) struct MachineRequest {
 }
 
 impl MachineRequest {
-    /// None: the Pod does not wait for GPUs.
+    /// Returns the Pod's request, or `None` if it is not an unschedulable GPU Pod.
     pub(super) fn of(pod: &Pod) -> Option<Self> {
         let gpus = pod.gpus();
-        if !pod.spec.node_name.is_empty() || pod.is_ending() || gpus == 0 {
+        if !pod.spec.node_name.is_empty() || pod.is_terminating() || gpus == 0 {
             return None;
         }
-        // A DaemonSet makes a Pod for each node. New machines would bring new Pods, which wait again.
-        if pod.role() == Role::OfNode {
+        // A DaemonSet creates a Pod for each node, so new machines would only add more pending
+        // Pods.
+        if pod.role() == Role::NodeBound {
             return None;
         }
-        // A gated Pod has the reason `SchedulingGated`: it waits for a queue or a quota.
+        // This excludes Pods with the reason `SchedulingGated`, which wait for a queue or a quota.
         let unschedulable = pod.status.conditions.iter().find(|condition| {
             condition.kind == "PodScheduled"
                 && condition.status == "False"
@@ -39,7 +42,7 @@ impl MachineRequest {
         };
         let not_for_machines = match pod.status.nominated_node_name.is_empty() {
             true => other_cause(&unschedulable.message),
-            false => Some("the end of Pods with lower priority"),
+            false => Some("preemption of lower-priority Pods"),
         };
         Some(Self { id, gpus, node_labels: node_labels(pod), not_for_machines })
     }
@@ -57,7 +60,8 @@ impl MachineRequest {
     }
 }
 
-/// Another reason to wait than machines. Source: the messages of kube-scheduler's plugin `VolumeBinding`.
+/// Returns why a Pod is pending if more machines would not help. Source: the messages of
+/// kube-scheduler's `VolumeBinding` plugin.
 fn other_cause(message: &str) -> Option<&'static str> {
     let message = message.to_ascii_lowercase();
     let volume = message.contains("persistentvolumeclaim")
@@ -65,13 +69,15 @@ fn other_cause(message: &str) -> Option<&'static str> {
     volume.then_some("a volume that does not exist")
 }
 
-/// The labels that a node must have. Expressions that allow several values, and alternative terms, are ignored.
+/// Returns the labels that the Pod requires on a node. Multi-value expressions and alternative
+/// terms are ignored.
 fn node_labels(pod: &Pod) -> BTreeMap<String, String> {
     let mut labels = pod.spec.node_selector.clone();
     if let [Term { match_expressions, match_fields }] =
         &pod.spec.affinity.node_affinity.required.node_selector_terms[..]
     {
-        // The only field is `metadata.name`. No pool has a label of that name, and no new machine would help.
+        // The only selectable field is `metadata.name`. No pool has such a label, so a pinned Pod
+        // creates no demand.
         let expressions = match_expressions.iter().chain(match_fields);
         for expression in expressions.filter(|one| one.operator == "In") {
             if let [value] = &expression.values[..] {

@@ -3,7 +3,7 @@ use std::{
     sync::atomic::{AtomicU32, Ordering},
 };
 
-use navarch_outbound::{Loss, Reply, Trust, client, exchange_up_to, quote};
+use navarch_outbound::{Reply, TransportError, Trust, client, exchange_up_to, quote};
 use reqwest::{Client, Method, StatusCode, Url};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, de::DeserializeOwned, de::IgnoredAny};
@@ -13,26 +13,28 @@ use tokio::task;
 use super::SlurmOptions;
 use crate::SchedulerError;
 
-/// Versions of the API that have what is read here, of Slurm 23.11 to 26.05. Each is dropped two years after its release.
-/// Source: "REST API Client Writing Guide" and "OpenAPI Plugin Release Notes", documentation of Slurm.
+/// The supported REST API versions, which cover Slurm 23.11 to 26.05. Slurm drops each version two
+/// years after its release. Sources: "REST API Client Writing Guide" and "OpenAPI Plugin Release
+/// Notes", Slurm documentation.
 const VERSIONS: std::ops::RangeInclusive<u32> = 40..=45;
-/// Lists have no pages, and a job takes some 7 KB: this is the room of 35,000 jobs.
+/// The maximum response size. Lists are not paginated and a job takes about 7 KB, so this fits
+/// 35,000 jobs.
 const ANSWER_LIMIT: usize = 256 * 1024 * 1024;
 
-// Source: slurm/slurm_errno.h.
+// These error numbers come from `slurm/slurm_errno.h`.
 pub(super) const BUSY: i64 = 2016;
 pub(super) const NO_SUCH_NODE: i64 = 2018;
-/// What RESUME says of a node that works.
+/// The error that RESUME returns for a node that is not drained.
 pub(super) const NOT_DRAINED: i64 = 2028;
 const NO_TOKEN: i64 = 1007;
-const NO_RIGHT: [i64; 2] = [2002, 2010];
+const ACCESS_DENIED: [i64; 2] = [2002, 2010];
 
-/// A slurmrestd.
+/// A client for slurmrestd.
 pub(super) struct Api {
     client: Client,
     server: Url,
     options: SlurmOptions,
-    /// The version that is spoken; 0: not known yet.
+    /// The negotiated API version, or 0 if it is not known yet.
     version: AtomicU32,
 }
 
@@ -68,8 +70,10 @@ impl Api {
     pub(super) fn new(options: SlurmOptions) -> Result<Self, SchedulerError> {
         let url = Url::parse(&options.url).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https")).ok_or_else(|| {
-            let message =
-                format!("{:?} is no url; slurmrestd has one like http://slurm:6820", options.url);
+            let message = format!(
+                "{:?} is not a valid slurmrestd URL; use one like http://slurm:6820",
+                options.url
+            );
             SchedulerError::Refused(message)
         })?;
         let trust = if url.scheme() == "http" { Trust::Plaintext } else { Trust::System };
@@ -78,30 +82,31 @@ impl Api {
         Ok(Self { client, server: url, options, version: AtomicU32::new(0) })
     }
 
-    /// All nodes, or all jobs.
+    /// Lists all objects of `kind`, which is `nodes` or `jobs`.
     pub(super) async fn list<T>(&self, kind: &str) -> Result<Vec<T>, SchedulerError>
     where
         T: DeserializeOwned + Send + 'static,
     {
-        let reply = self.ask(Method::GET, &[kind, ""], None).await?;
-        // Megabytes, which would keep other tasks waiting.
+        let reply = self.call(Method::GET, &[kind, ""], None).await?;
+        // Decoding megabytes of JSON would block other tasks on this thread.
         let read = task::spawn_blocking(move || decode::<Listing<T>>(&reply)).await;
         let list = read.map_err(|error| SchedulerError::Failed(error.to_string()))??;
         match (list.items, list.errors.first()) {
             (_, Some(problem)) => Err(refused(problem)),
             (Some(items), None) => Ok(items),
-            (None, None) => {
-                Err(SchedulerError::Failed(format!("slurmrestd answers without {kind}")))
-            }
+            (None, None) => Err(SchedulerError::Failed(format!(
+                "the response from slurmrestd contains no {kind}"
+            ))),
         }
     }
 
-    /// Those that the path names, if there are any. Slurm says of a missing one that "No error" has occurred.
+    /// Returns the objects at `path`, or an empty list if none exist. Slurm reports a missing
+    /// object as "No error".
     pub(super) async fn find<T: DeserializeOwned>(
         &self,
         path: &[&str],
     ) -> Result<Vec<T>, SchedulerError> {
-        let reply = self.ask(Method::GET, path, None).await?;
+        let reply = self.call(Method::GET, path, None).await?;
         let list: Listing<T> = decode(&reply)?;
         match list.errors.iter().find(|problem| !matches!(problem.error_number, 0 | NO_SUCH_NODE)) {
             Some(problem) => Err(refused(problem)),
@@ -109,14 +114,15 @@ impl Api {
         }
     }
 
-    /// Changes a node. One of the errors in `known` is no error, but what is returned.
+    /// Updates or deletes a node. An error number listed in `known` is returned as a value instead
+    /// of an error.
     pub(super) async fn change(
         &self,
         (method, node): (Method, &str),
         body: Option<&Value>,
         known: &[i64],
     ) -> Result<Option<i64>, SchedulerError> {
-        let reply = self.ask(method, &["node", node], body).await?;
+        let reply = self.call(method, &["node", node], body).await?;
         let answer: Answer = decode(&reply)?;
         match answer.errors.first() {
             Some(problem) if !known.contains(&problem.error_number) => Err(refused(problem)),
@@ -124,15 +130,17 @@ impl Api {
         }
     }
 
-    async fn ask(
+    async fn call(
         &self,
         method: Method,
         path: &[&str],
         body: Option<&Value>,
     ) -> Result<Reply, SchedulerError> {
-        // Without a name the path would be another one; the url leaves dots out.
+        // An empty name would address a different endpoint, and `Url` drops `.` and `..` segments.
         if matches!(path, ["node", "" | "." | ".."]) {
-            return Err(SchedulerError::Refused("a node of Slurm has a name".to_owned()));
+            return Err(SchedulerError::Refused(
+                "a Slurm node name must not be empty, `.` or `..`".to_owned(),
+            ));
         }
         let version = match self.version.load(Ordering::Relaxed) {
             0 => self.newest_version().await?,
@@ -142,9 +150,9 @@ impl Api {
         let path = [&["slurm", &version][..], path].concat();
         let reply = self.send(method, &path, body).await?;
         if reply.status == StatusCode::NOT_FOUND {
-            // Slurm was upgraded, and speaks others now.
+            // Slurm was upgraded and dropped this version, so the next call negotiates again.
             self.version.store(0, Ordering::Relaxed);
-            let message = format!("slurmrestd no longer has version {version} of its API");
+            let message = format!("slurmrestd no longer supports API version {version}");
             return Err(SchedulerError::Failed(message));
         }
         Ok(reply)
@@ -152,26 +160,30 @@ impl Api {
 
     async fn newest_version(&self) -> Result<u32, SchedulerError> {
         let reply = self.send(Method::GET, &["openapi", "v3"], None).await?;
-        let stranger = || {
-            let (server, said) = (&self.server, quote(&reply.body));
-            SchedulerError::Refused(format!("no slurmrestd answers at {server}, but {said:?}"))
+        let not_slurmrestd = || {
+            let (server, detail) = (&self.server, quote(&reply.body));
+            SchedulerError::Refused(format!(
+                "the server at {server} is not slurmrestd; it responded with {detail:?}"
+            ))
         };
         if reply.status != StatusCode::OK {
             return Err(if reply.status == StatusCode::UNAUTHORIZED {
                 no_token(&reply.body)
             } else {
-                stranger()
+                not_slurmrestd()
             });
         }
         let specification: Specification =
-            serde_json::from_slice(&reply.body).map_err(|_| stranger())?;
+            serde_json::from_slice(&reply.body).map_err(|_| not_slurmrestd())?;
         let found: Vec<u32> =
             specification.paths.keys().filter_map(|path| version_of(path)).collect();
         let newest = found.iter().copied().filter(|version| VERSIONS.contains(version)).max();
         let version = newest.ok_or_else(|| {
             let (from, to) = (VERSIONS.start(), VERSIONS.end());
             SchedulerError::Refused(format!(
-                "slurmrestd offers versions {found:?} of its API, and this release of Navarch knows {from} to {to}; have slurmrestd load its `openapi/slurmctld` plugin, or upgrade the older of the two"
+                "slurmrestd offers API versions {found:?}, but this release of Navarch supports \
+                 {from} to {to}; have slurmrestd load its `openapi/slurmctld` plugin, or upgrade \
+                 the older of the two"
             ))
         })?;
         self.version.store(version, Ordering::Relaxed);
@@ -188,7 +200,7 @@ impl Api {
         let token = credential.token(user, clock.wall_ms(), environment);
         let token = token.map_err(SchedulerError::Refused)?;
         let mut url = self.server.clone();
-        // A url of HTTP always has a path to extend.
+        // This never fails, because every HTTP URL has a path.
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
         }
@@ -198,49 +210,53 @@ impl Api {
         exchange_up_to(request, clock, *timeout, ANSWER_LIMIT).await.map_err(|loss| {
             let server = &self.server;
             SchedulerError::Failed(match loss {
-                Loss::NotSent(why) => format!("slurmrestd at {server} is out of reach: {why}; check `slurm.url` and that slurmrestd runs"),
-                Loss::Lost(why) => format!("slurmrestd at {server}: {why}"),
+                TransportError::NotSent(why) => format!(
+                    "slurmrestd at {server} is unreachable: {why}; check `slurm.url` and that \
+                     slurmrestd is running"
+                ),
+                TransportError::Lost(why) => format!("slurmrestd at {server}: {why}"),
             })
         })
     }
 }
 
-/// `/slurm/v0.0.42/nodes/` is of 42.
+/// Extracts the API version from a nodes path, such as 42 from `/slurm/v0.0.42/nodes/`.
 fn version_of(path: &str) -> Option<u32> {
     let version = path.strip_prefix("/slurm/v0.0.")?;
     version.trim_end_matches('/').strip_suffix("/nodes")?.parse().ok()
 }
 
-/// Errors are told in the answer, whatever its status is.
+/// Decodes a response body regardless of its HTTP status, because Slurm reports errors in the body.
 fn decode<T: DeserializeOwned>(reply: &Reply) -> Result<T, SchedulerError> {
     if reply.status == StatusCode::UNAUTHORIZED {
         return Err(no_token(&reply.body));
     }
     serde_json::from_slice(&reply.body).map_err(|error| {
-        let (status, said, error) =
+        let (status, detail, error) =
             (reply.status, quote(&reply.body), quote(error.to_string().as_bytes()));
         SchedulerError::Failed(format!(
-            "slurmrestd answers {status} with what makes no sense ({error}): {said}"
+            "slurmrestd returned {status} with an invalid body ({error}): {detail}"
         ))
     })
 }
 
-fn no_token(said: &[u8]) -> SchedulerError {
+fn no_token(detail: &[u8]) -> SchedulerError {
     SchedulerError::Refused(format!(
-        "Slurm does not accept the token ({}): it is signed with another key than Slurm's `jwt_key`, or has expired, or the clocks of both hosts differ",
-        quote(said)
+        "Slurm rejected the token ({}): it is not signed with Slurm's `jwt_key`, it has expired, \
+         or the clocks of the two hosts differ",
+        quote(detail)
     ))
 }
 
 fn refused(problem: &Problem) -> SchedulerError {
     let Problem { description, error_number, error } = problem;
-    let said = quote(format!("{description}: {error}").as_bytes());
+    let detail = quote(format!("{description}: {error}").as_bytes());
     match error_number {
-        &NO_TOKEN => no_token(said.as_bytes()),
-        number if NO_RIGHT.contains(number) => SchedulerError::Refused(format!(
-            "{said}; the user of the token has to be root or the SlurmUser"
+        &NO_TOKEN => no_token(detail.as_bytes()),
+        number if ACCESS_DENIED.contains(number) => SchedulerError::Refused(format!(
+            "{detail}; the token's user must be root or the SlurmUser"
         )),
-        number => SchedulerError::Failed(format!("{said} (Slurm error {number})")),
+        number => SchedulerError::Failed(format!("{detail} (Slurm error {number})")),
     }
 }
 
@@ -248,9 +264,8 @@ fn refused(problem: &Problem) -> SchedulerError {
 mod tests {
     use super::*;
 
-    /// Without it an upgraded Slurm would have no version in common with us, or an unknown one be taken.
     #[test]
-    fn versions_are_told_by_paths() {
+    fn api_version_is_parsed_only_from_nodes_paths() {
         assert_eq!(version_of("/slurm/v0.0.42/nodes/"), Some(42));
         assert_eq!(version_of("/slurm/v0.0.45/nodes"), Some(45));
         for other in ["/slurm/v0.0.42/node/{node_name}", "/slurmdb/v0.0.42/nodes/", "/slurm/nodes"]

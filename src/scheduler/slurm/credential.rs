@@ -6,19 +6,21 @@ use ring::hmac;
 use secrecy::{SecretString, zeroize::Zeroizing};
 use serde_json::json;
 
-/// So long is a token valid that we sign, in seconds: for one request, and clocks that differ by minutes.
+/// The lifetime of a token that Navarch signs, in seconds. It covers one request and minutes of
+/// clock skew.
 const VALID_S: u64 = 600;
 
-/// By what slurmrestd lets us in.
+/// The credential for authenticating to slurmrestd.
 pub enum SlurmCredential {
-    /// The file of the key with which Slurm signs tokens (`jwt_key` of `AuthAltParameters`): we sign our own.
+    /// The path of Slurm's signing key (`jwt_key` in `AuthAltParameters`), with which Navarch signs
+    /// its tokens.
     KeyFile(PathBuf),
-    /// The variable of the environment that holds a token, as `scontrol token` prints it.
+    /// The name of an environment variable that holds a token from `scontrol token`.
     TokenVariable(String),
 }
 
 impl SlurmCredential {
-    /// A token for one request as `user`.
+    /// Returns a token for one request as `user`.
     pub(super) fn token(
         &self,
         user: &str,
@@ -29,17 +31,20 @@ impl SlurmCredential {
             Self::KeyFile(path) => {
                 let key = fs::read(path).map(Zeroizing::new).map_err(|error| {
                     let path = path.display();
-                    format!("the key {path}: {error}; copy it from Slurm, whose AuthAltParameters name it as jwt_key")
+                    format!(
+                        "cannot read the key {path}: {error}; copy the file that Slurm's \
+                         AuthAltParameters name as jwt_key"
+                    )
                 })?;
                 Ok(sign(&key, user, now_ms / 1_000))
             }
             Self::TokenVariable(name) => {
                 let text = environment(name).unwrap_or_default();
-                // What `scontrol token` prints may be kept whole.
+                // The variable may hold the whole output line of `scontrol token`.
                 let token = text.trim().trim_start_matches("SLURM_JWT=");
                 if token.is_empty() {
                     return Err(format!(
-                        "{name} is not set; it needs what `scontrol token` prints"
+                        "{name} is not set; set it to the output of `scontrol token`"
                     ));
                 }
                 Ok(SecretString::from(token))
@@ -48,7 +53,8 @@ impl SlurmCredential {
     }
 }
 
-/// Source: "JSON Web Tokens (JWT) Authentication", documentation of Slurm: HS256, with the user as `sun`.
+/// Signs an HS256 token with the user in the `sun` claim. Source: "JSON Web Tokens (JWT)
+/// Authentication", Slurm documentation.
 fn sign(key: &[u8], user: &str, now_s: u64) -> SecretString {
     let part = |value: serde_json::Value| URL_SAFE_NO_PAD.encode(value.to_string());
     let head = part(json!({ "alg": "HS256", "typ": "JWT" }));
@@ -66,9 +72,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a token would not say who calls, or be taken for that of another key.
     #[test]
-    fn a_token_names_its_user_and_is_signed() {
+    fn slurm_token_has_user_claim_and_valid_signature() {
         let token = sign(b"key", "root", 1_700_000_000);
         let parts: Vec<&str> = token.expose_secret().split('.').collect();
         let claims = URL_SAFE_NO_PAD.decode(parts[1]).unwrap();
@@ -83,9 +88,8 @@ mod tests {
         assert!(verified(b"key") && !verified(b"another"));
     }
 
-    /// Without it the line that `scontrol token` prints would be no token, and an empty variable a silent refusal.
     #[test]
-    fn a_variable_holds_what_scontrol_prints() {
+    fn token_variable_accepts_scontrol_output_and_rejects_blank_value() {
         let of = |text: &'static str| {
             let environment: Environment = Arc::new(move |_| Some(text.to_owned()));
             let token = SlurmCredential::TokenVariable("JWT".into()).token("root", 0, &environment);

@@ -17,26 +17,25 @@ const WORDS: [&str; 10] = [
     "]",
 ];
 
-/// Without it an answer of Slurm could end the leader, and then the next one.
 #[test]
-fn fuzz_nodes_and_jobs_are_understood_or_refused() {
+fn fuzz_slurm_node_and_job_parsing_never_panics() {
     let node = r#"{"name":"n1","state":["MIXED","DRAIN"],"reason":"navarch: x","instance_id":"i-1","partitions":["train"]}"#;
     let job = r#"{"job_id":17,"job_state":["PENDING"],"nodes":"n[1-2]","array_job_id":{"set":true,"infinite":false,"number":17},
         "array_task_string":"1-20%4","array_max_tasks":4,"state_reason":"Resources","tres_per_task":"gres/gpu=1","tasks":16,
         "node_count":{"set":true,"infinite":false,"number":2},"end_time":18446744073709551615,"time_limit":1}"#;
     let target = Target::text("slurm-answer", &WORDS).seed(node).seed(job).seed("n[1-2,5]r[01-03]");
     target.check(|text| {
-        let _ = serde_json::from_slice::<Node>(text).map(Node::seen);
+        let _ = serde_json::from_slice::<Node>(text).map(Node::describe);
         if let Ok(job) = serde_json::from_slice::<Job>(text) {
             let work = job.waits(&HashMap::from([(17, u32::MAX)]), true);
             assert!(work.count > 0 && work.nodes > 0);
-            let _ = (job.place(), job.work());
+            let _ = (job.placement(), job.work());
         }
         let list = String::from_utf8_lossy(text);
         if let Ok(names) = host_list::expand(&list) {
             assert!(
                 names.iter().all(|name| !name.is_empty()),
-                "{list:?} has a node without a name"
+                "{list:?} expanded to an empty node name"
             );
         }
         let _ = host_list::count_tasks(&list);

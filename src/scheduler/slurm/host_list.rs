@@ -1,8 +1,9 @@
-/// More names than a cluster has nodes: a list that has more is damaged.
+/// The maximum number of names in a host list. No cluster has more nodes, so a longer list is
+/// malformed.
 const LIMIT: usize = 100_000;
 
-/// The names of a list as Slurm writes it: `login,gpu[001-016,020],rack[1-2]n[1-4]`. Source: `hostlist` in the manual pages
-/// of `scontrol`.
+/// Expands a Slurm host list such as `login,gpu[001-016,020],rack[1-2]n[1-4]` into names. Source:
+/// `hostlist` in the `scontrol` manual page.
 pub(super) fn expand(list: &str) -> Result<Vec<String>, String> {
     let mut names = Vec::new();
     for part in parts(list)? {
@@ -34,12 +35,12 @@ fn too_many() -> String {
     format!("it has more than {LIMIT} names")
 }
 
-/// At the commas that are in no brackets.
+/// Splits a host list at the commas outside brackets.
 fn parts(list: &str) -> Result<Vec<&str>, String> {
     let (mut parts, mut begin, mut is_inside) = (Vec::new(), 0, false);
     for (at, byte) in list.bytes().enumerate() {
         match byte {
-            b'[' if is_inside => return Err("a bracket is in another".to_owned()),
+            b'[' if is_inside => return Err("brackets are nested".to_owned()),
             b'[' => is_inside = true,
             b']' => is_inside = false,
             b',' if !is_inside => {
@@ -54,13 +55,13 @@ fn parts(list: &str) -> Result<Vec<&str>, String> {
     Ok(parts)
 }
 
-/// `001-003,7` is 001, 002, 003 and 7.
+/// Expands ranges with their zero padding: `001-003,7` yields 001, 002, 003 and 7.
 fn numbers(ranges: &str, limit: usize) -> Result<Vec<String>, String> {
     let mut numbers = Vec::new();
     for range in ranges.split(',') {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
         let number = |text: &str| {
-            text.parse::<u64>().map_err(|_| format!("{range:?} is no number and no range"))
+            text.parse::<u64>().map_err(|_| format!("{range:?} is not a number or a range"))
         };
         let (from, to) = (number(first)?, number(last)?);
         let more =
@@ -75,7 +76,8 @@ fn numbers(ranges: &str, limit: usize) -> Result<Vec<String>, String> {
     Ok(numbers)
 }
 
-/// How many tasks `1-20:2,33%4` names. Slurm ends a long list with `...`: what it leaves out shows once others have begun.
+/// Counts the tasks in an array specification such as `1-20:2,33%4`. Slurm truncates a long list
+/// with `...`, and the omitted tasks appear once others have started.
 pub(super) fn count_tasks(list: &str) -> u32 {
     let list = list.split_once('%').map_or(list, |(tasks, _)| tasks);
     let count = |range: &str| {
@@ -92,9 +94,8 @@ pub(super) fn count_tasks(list: &str) -> u32 {
 mod tests {
     use super::*;
 
-    /// Without it a busy node would be taken for an idle one, and given back with its job.
     #[test]
-    fn lists_of_nodes_are_read_as_slurm_writes_them() {
+    fn host_lists_are_expanded_and_malformed_ones_are_rejected() {
         for (list, names) in [
             ("", vec![]),
             ("n1", vec!["n1"]),
@@ -116,9 +117,8 @@ mod tests {
         }
     }
 
-    /// Without it an array of a hundred jobs would bring one machine.
     #[test]
-    fn tasks_of_an_array_are_counted() {
+    fn array_task_count_handles_ranges_steps_and_truncation() {
         for (list, count) in
             [("7", 1), ("1-20%4", 20), ("1-49:2", 25), ("0-2,5,9-10", 6), ("1-3,5,...", 4), ("", 0)]
         {

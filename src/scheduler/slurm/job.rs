@@ -5,8 +5,8 @@ use serde::{Deserialize, de::IgnoredAny};
 use super::host_list::count_tasks;
 use crate::{WaitingWork, Work};
 
-/// States of jobs that have left their nodes. Any other beside them, like `COMPLETING`, says that something is left there.
-/// Source: "Job State Codes", documentation of Slurm.
+/// The states of jobs that have left their nodes. Any additional state, such as `COMPLETING`, means
+/// that the job still occupies them. Source: "Job State Codes", Slurm documentation.
 const ENDED: [&str; 13] = [
     "BOOT_FAIL",
     "CANCELLED",
@@ -23,8 +23,9 @@ const ENDED: [&str; 13] = [
     "TIMEOUT",
 ];
 
-/// Why jobs wait that more machines would have run. Source: "Job Reason Codes", documentation of Slurm; an empty partition
-/// gives `PartitionConfig`, `ReqNodeNotAvail` or `Resources`.
+/// The pending reasons that more machines would resolve. An empty partition yields
+/// `PartitionConfig`, `ReqNodeNotAvail` or `Resources`. Source: "Job Reason Codes", Slurm
+/// documentation.
 const FOR_MACHINES: [&str; 7] = [
     "Constraints",
     "NodeDown",
@@ -35,22 +36,23 @@ const FOR_MACHINES: [&str; 7] = [
     "Resources",
 ];
 
-/// Source: `v0.0.42_job_info` in the OpenAPI specification of Slurm.
+/// The fields of a Slurm job that Navarch reads. Source: `v0.0.42_job_info` in Slurm's OpenAPI
+/// specification.
 #[derive(Deserialize)]
 pub(super) struct Job {
     pub(super) job_id: u64,
     job_state: Vec<String>,
-    /// Where it runs, or ran.
+    /// The host list of the nodes on which the job runs or ran.
     #[serde(default)]
     nodes: String,
     #[serde(default)]
     array_job_id: Number,
     #[serde(default)]
     array_task_id: Number,
-    /// Tasks of the array that have not begun, which share this record.
+    /// The array's pending tasks, which share this record.
     #[serde(default)]
     array_task_string: String,
-    /// Tasks of the array that may run at once.
+    /// The maximum number of array tasks that may run concurrently.
     #[serde(default)]
     array_max_tasks: Number,
     #[serde(default)]
@@ -67,7 +69,7 @@ pub(super) struct Job {
     node_count: Number,
     #[serde(default)]
     required_nodes: String,
-    /// `none`: it shares its nodes with nobody.
+    /// The job's node sharing mode. `none` means that it needs exclusive nodes.
     #[serde(default)]
     shared: Vec<String>,
     #[serde(default)]
@@ -88,7 +90,7 @@ pub(super) struct Job {
     end_time: Number,
 }
 
-/// A number, which Slurm writes plain or with flags that say whether there is one.
+/// An optional number, which Slurm encodes either plainly or with `set` and `infinite` flags.
 #[derive(Clone, Copy, Default, Deserialize)]
 #[serde(from = "Written")]
 struct Number(Option<u64>);
@@ -113,38 +115,39 @@ impl From<Written> for Number {
 }
 
 impl Number {
-    /// 0 if there is none, and the largest if it is too large.
+    /// Returns the value, saturated to `u32`, or 0 if it is unset.
     fn count(self) -> u32 {
         u32::try_from(self.0.unwrap_or(0)).unwrap_or(u32::MAX)
     }
 }
 
-/// Where a job is.
-pub(super) enum Place<'a> {
+/// Whether a job has finished, is running on a host list, or is pending.
+pub(super) enum Placement<'a> {
     Ended,
     On(&'a str),
     Waits,
 }
 
-/// How many tasks of each array are on nodes.
-pub(super) fn tasks_at_work(jobs: &[Job]) -> HashMap<u64, u32> {
+/// Returns the number of running tasks of each job array.
+pub(super) fn running_tasks(jobs: &[Job]) -> HashMap<u64, u32> {
     let mut arrays = HashMap::new();
-    let at_work = jobs.iter().filter(|job| matches!(job.place(), Place::On(_)));
-    for array in at_work.filter_map(|job| job.array_job_id.0) {
+    let running = jobs.iter().filter(|job| matches!(job.placement(), Placement::On(_)));
+    for array in running.filter_map(|job| job.array_job_id.0) {
         *arrays.entry(array).or_default() += 1;
     }
     arrays
 }
 
 impl Job {
-    pub(super) fn place(&self) -> Place<'_> {
+    pub(super) fn placement(&self) -> Placement<'_> {
         if self.job_state.iter().all(|state| ENDED.contains(&state.as_str())) {
-            return Place::Ended;
+            return Placement::Ended;
         }
-        if self.nodes.is_empty() { Place::Waits } else { Place::On(&self.nodes) }
+        if self.nodes.is_empty() { Placement::Waits } else { Placement::On(&self.nodes) }
     }
 
-    /// As `squeue` calls it, and `scancel` takes it: `job 17`, `job 17_3`.
+    /// Returns the job's name with the ID that `squeue` and `scancel` use, such as `job 17` or
+    /// `job 17_3`.
     pub(super) fn name(&self) -> String {
         match (self.array_job_id.0, self.array_task_id.0) {
             (Some(array), Some(task)) if array > 0 => format!("job {array}_{task}"),
@@ -153,7 +156,7 @@ impl Job {
     }
 
     pub(super) fn work(&self) -> Work {
-        // Without a limit, Slurm gives it a year.
+        // The end time is ignored without a time limit, because Slurm then sets it a year ahead.
         let ends = self.time_limit.0.and(self.end_time.0);
         Work {
             id: self.name(),
@@ -163,27 +166,30 @@ impl Job {
         }
     }
 
-    /// What a job needs that waits. `waited`: it waited for machines when it was seen last.
-    pub(super) fn waits(&self, at_work: &HashMap<u64, u32>, waited: bool) -> WaitingWork {
-        let (count, not_for_machines) = match self.count(at_work) {
+    /// Returns the requirements of a pending job. `waited` is whether it was waiting for machines
+    /// in the last snapshot.
+    pub(super) fn waits(&self, running: &HashMap<u64, u32>, waited: bool) -> WaitingWork {
+        let (count, not_for_machines) = match self.count(running) {
             0 => (count_tasks(&self.array_task_string), Some("JobArrayTaskLimit".to_owned())),
             count => (count, self.other_reason(waited)),
         };
-        // Several partitions: Slurm takes the first that has room, and the first is most likely to grow.
+        // For a job with several partitions, Slurm uses the first with capacity, so the demand goes
+        // to the first.
         let partition = self.partition.split(',').next().unwrap_or_default();
         WaitingWork {
             id: self.name(),
             partition: partition.to_owned(),
             count: count.max(1),
             nodes: self.node_count.count().max(1),
-            gpus: self.gpus_of_a_node(),
+            gpus: self.gpus_per_node(),
             not_for_machines,
             ..WaitingWork::default()
         }
     }
 
-    /// Tasks that could run at the same time, beside those of their array that do.
-    fn count(&self, at_work: &HashMap<u64, u32>) -> u32 {
+    /// Returns how many more of the job's tasks could run concurrently, given its array's running
+    /// tasks.
+    fn count(&self, running: &HashMap<u64, u32>) -> u32 {
         if self.array_task_string.is_empty() {
             return 1;
         }
@@ -191,36 +197,37 @@ impl Job {
         match self.array_max_tasks.count() {
             0 => tasks,
             limit => {
-                let at_work = self.array_job_id.0.and_then(|id| at_work.get(&id));
-                tasks.min(limit.saturating_sub(at_work.copied().unwrap_or(0)))
+                let running = self.array_job_id.0.and_then(|id| running.get(&id));
+                tasks.min(limit.saturating_sub(running.copied().unwrap_or(0)))
             }
         }
     }
 
-    /// Why more machines would not help it, in Slurm's words.
+    /// Returns Slurm's pending reason if more machines would not help the job.
     fn other_reason(&self, waited: bool) -> Option<String> {
         let is_for_machines = match self.state_reason.as_str() {
-            // A job that has lost its node waits for some minutes.
+            // A job that was requeued after losing its node has this reason for a few minutes.
             "BeginTime" => self.restart_cnt.count() > 0,
-            // Slurm is about to consider it, perhaps again.
+            // Slurm has not evaluated the job yet, or is about to evaluate it again.
             "None" => waited || self.restart_cnt.count() > 0,
             reason => FOR_MACHINES.contains(&reason),
         };
         match is_for_machines {
-            // New machines have other names.
+            // New machines cannot help a job that requires specific node names.
             true if !self.required_nodes.is_empty() => {
                 Some(format!("nodes {}", self.required_nodes))
             }
             true => None,
             false if self.state_reason == "None" => {
-                Some("Slurm's next look at the queue".to_owned())
+                Some("Slurm's next scheduling cycle".to_owned())
             }
             false => Some(self.state_reason.clone()),
         }
     }
 
-    /// 0: whole nodes. A job that asks for no GPU takes as much of a node as one that asks for one: it may share the node.
-    fn gpus_of_a_node(&self) -> u32 {
+    /// Returns the job's GPUs per node, or 0 if it needs whole nodes. A job without GPUs counts as
+    /// one GPU, because it can share a node.
+    fn gpus_per_node(&self) -> u32 {
         if self.shared.iter().any(|with| with == "none") {
             return 0;
         }
@@ -234,7 +241,8 @@ impl Job {
     }
 }
 
-/// GPUs in what a job asks for: `gres/gpu:h100:8`, `gres/gpu=1,license/x=2`.
+/// Returns the number of GPUs in a TRES request such as `gres/gpu:h100:8` or
+/// `gres/gpu=1,license/x=2`.
 fn gpus(resources: &str) -> u32 {
     let of_one = |resource: &str| {
         let resource = resource.trim().strip_prefix("gres/").unwrap_or(resource);
@@ -242,7 +250,7 @@ fn gpus(resources: &str) -> u32 {
         if parts.next() != Some("gpu") {
             return 0;
         }
-        // A kind alone means one.
+        // A request without a count means one GPU.
         parts.next_back().map_or(1, |count| count.parse().unwrap_or(1))
     };
     resources.split(',').map(of_one).fold(0, u32::saturating_add)
@@ -259,7 +267,7 @@ mod tests {
             "job_id": 17, "job_state": ["PENDING"], "state_reason": "Resources", "partition": "train",
             "node_count": { "set": true, "infinite": false, "number": 1 },
         });
-        let Value::Object(fields) = fields else { panic!("no fields") };
+        let Value::Object(fields) = fields else { panic!("the job fields must be a JSON object") };
         job.as_object_mut().unwrap().extend(fields);
         serde_json::from_value(job).unwrap()
     }
@@ -268,21 +276,19 @@ mod tests {
         job(fields).waits(&HashMap::new(), false)
     }
 
-    /// Without it a node would be given back while its job ends, or never because of jobs of yesterday.
     #[test]
-    fn a_job_is_on_its_nodes_until_all_of_it_has_ended() {
+    fn job_occupies_its_nodes_until_all_its_states_are_final() {
         let is_there = |states: Value| {
             let job = job(json!({ "job_state": states, "nodes": "n1" }));
-            matches!(job.place(), Place::On("n1"))
+            matches!(job.placement(), Placement::On("n1"))
         };
         assert!(is_there(json!(["RUNNING"])) && is_there(json!(["SUSPENDED"])));
         assert!(is_there(json!(["COMPLETED", "COMPLETING"])) && is_there(json!(["NEW_STATE"])));
         assert!(!is_there(json!(["COMPLETED"])) && !is_there(json!(["NODE_FAIL"])));
     }
 
-    /// Without it a pool would grow for jobs that no machine can help, or not for those that wait for one.
     #[test]
-    fn only_jobs_that_machines_would_help_wait_for_them() {
+    fn only_jobs_pending_for_lack_of_machines_create_demand() {
         let why = |fields: Value| waits(fields).not_for_machines;
         for reason in ["Resources", "Priority", "ReqNodeNotAvail", "PartitionConfig"] {
             assert_eq!(why(json!({ "state_reason": reason })), None, "{reason}");
@@ -294,23 +300,24 @@ mod tests {
         assert_eq!(why(json!({ "required_nodes": "n7" })).as_deref(), Some("nodes n7"));
         let new = job(json!({ "state_reason": "None" }));
         assert!(new.waits(&HashMap::new(), false).not_for_machines.is_some());
-        assert!(new.waits(&HashMap::new(), true).not_for_machines.is_none(), "it waited before");
+        assert!(
+            new.waits(&HashMap::new(), true).not_for_machines.is_none(),
+            "a job that was already waiting for machines must still count"
+        );
     }
 
-    /// Without it an array would bring machines that its own limit leaves idle.
     #[test]
-    fn an_array_counts_what_may_run_at_once() {
+    fn job_array_demand_is_capped_by_its_task_limit() {
         let array = |limit: u64| json!({ "array_job_id": 17, "array_task_string": "3-20%4", "array_max_tasks": limit });
         assert_eq!(waits(array(0)).count, 18);
         assert_eq!(waits(array(4)).count, 4);
-        let at_work = |count| job(array(4)).waits(&HashMap::from([(17, count)]), false);
-        assert_eq!((at_work(3).count, at_work(3).not_for_machines), (1, None));
-        assert_eq!(at_work(4).not_for_machines.as_deref(), Some("JobArrayTaskLimit"));
+        let running = |count| job(array(4)).waits(&HashMap::from([(17, count)]), false);
+        assert_eq!((running(3).count, running(3).not_for_machines), (1, None));
+        assert_eq!(running(4).not_for_machines.as_deref(), Some("JobArrayTaskLimit"));
     }
 
-    /// Without it jobs for some GPUs would each take a machine, or share one that is too small.
     #[test]
-    fn gpus_of_each_node_follow_from_what_a_job_asks_for() {
+    fn gpus_per_node_are_derived_from_the_jobs_tres_request() {
         let nodes = |count: u64| json!({ "set": true, "infinite": false, "number": count });
         for (fields, gpus) in [
             (json!({ "tres_per_job": "gres/gpu:8" }), 8),
@@ -325,9 +332,8 @@ mod tests {
         }
     }
 
-    /// Without it people would not find the job in `squeue`, or read that it ends in a year.
     #[test]
-    fn a_job_is_named_as_squeue_names_it() {
+    fn job_uses_its_squeue_id_and_has_no_end_time_without_a_limit() {
         let number = |number: u64| json!({ "set": true, "infinite": false, "number": number });
         let unlimited = json!({ "set": false, "infinite": true, "number": 0 });
         let task = job(json!({

@@ -1,15 +1,16 @@
-//! Slurm, by its REST API (`slurmrestd`).
+//! The Slurm scheduler integration, which uses the REST API (`slurmrestd`).
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `api` | requests, versions of the API, and what errors mean |
-//! | `credential` | by what slurmrestd lets us in |
-//! | `host_list` | names like `gpu[01-16]`, one by one |
-//! | `job` | what runs on a node, and what waits |
-//! | `node` | which machine a node is, and who holds it |
+//! | `api` | requests, API versions and errors |
+//! | `credential` | authentication to slurmrestd |
+//! | `host_list` | expansion of host lists like `gpu[01-16]` |
+//! | `job` | running and pending jobs |
+//! | `node` | a node's machine IDs and drain state |
 //!
-//! A node that we hold is drained, for a reason that begins with [`OWN_REASON`]. Slurm keeps the reason of a node that works
-//! again, so the state decides, and [`Scheduler::release`] writes another one.
+//! Navarch cordons a node by draining it with a reason that starts with [`OWN_REASON`]. Slurm keeps
+//! the reason after a node resumes, so the node's state is authoritative, and
+//! [`Scheduler::release`] overwrites the reason.
 
 mod api;
 mod credential;
@@ -33,40 +34,40 @@ use serde_json::json;
 pub use self::credential::SlurmCredential;
 use self::{
     api::{Api, BUSY, NO_SUCH_NODE, NOT_DRAINED},
-    job::{Job, Place},
+    job::{Job, Placement},
     node::{Node, RELEASED},
 };
 use crate::{Eviction, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
 
-/// Which Slurm is asked, and by what it lets us in.
+/// Options for connecting to a Slurm cluster.
 pub struct SlurmOptions {
-    /// Of slurmrestd: `http://slurm:6820`.
+    /// The URL of slurmrestd, such as `http://slurm:6820`.
     pub url: String,
-    /// The user as whom we call, who may change nodes.
+    /// The Slurm user for API calls, who must be allowed to update nodes.
     pub user: String,
-    /// By what slurmrestd believes it.
+    /// The credential that authenticates the user.
     pub credential: SlurmCredential,
-    /// Limit of one call.
+    /// The timeout for one API request.
     pub timeout: Duration,
-    /// Where time comes from.
+    /// The clock for timeouts and token lifetimes.
     pub clock: Clock,
-    /// Where the token's variable is.
+    /// The environment from which a token variable is read.
     pub environment: Environment,
 }
 
-/// A Slurm cluster.
+/// A scheduler client for a Slurm cluster.
 pub struct Slurm {
     api: Api,
-    /// Jobs that waited for machines when they were seen last. See [`Job::waits`].
+    /// The IDs of the jobs that were waiting for machines in the last snapshot. See [`Job::waits`].
     waited: Mutex<HashSet<u64>>,
 }
 
 impl Slurm {
-    /// Connects to nothing yet.
+    /// Creates a client without connecting.
     ///
     /// # Errors
     ///
-    /// If no client can be made of the options.
+    /// Returns an error if the options are invalid.
     pub fn new(options: SlurmOptions) -> Result<Self, SchedulerError> {
         Ok(Self { api: Api::new(options)?, waited: Mutex::default() })
     }
@@ -76,7 +77,7 @@ impl Slurm {
         Ok(nodes.into_iter().find(|node: &Node| node.name == name))
     }
 
-    /// A node that is no more, or works already, is as it should be.
+    /// Sets a node's state and reason. A node that is missing or already resumed is not an error.
     async fn change(
         &self,
         node: &str,
@@ -87,26 +88,26 @@ impl Slurm {
         self.api.change((Method::POST, node), Some(&body), &done).await.map(drop)
     }
 
-    /// Puts each job where it belongs. Those that wait for machines are remembered.
-    fn place(&self, jobs: Vec<Job>, snapshot: &mut Snapshot) -> Result<(), SchedulerError> {
+    /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
+    fn add_jobs(&self, jobs: Vec<Job>, snapshot: &mut Snapshot) -> Result<(), SchedulerError> {
         let names = snapshot.nodes.iter().enumerate();
         let names: HashMap<_, _> = names.map(|(at, node)| (node.name.clone(), at)).collect();
-        let running = job::tasks_at_work(&jobs);
+        let running = job::running_tasks(&jobs);
         let mut waited = self.waited.lock().unwrap_or_else(PoisonError::into_inner);
         let mut waiting = HashSet::new();
         for job in &jobs {
-            match job.place() {
-                Place::Ended => {}
-                Place::On(list) => {
+            match job.placement() {
+                Placement::Ended => {}
+                Placement::On(list) => {
                     let names_of_job = host_list::expand(list).map_err(|why| {
                         SchedulerError::Failed(format!("{} runs on {list:?}: {why}", job.name()))
                     })?;
-                    // A node that came after the nodes were read is in the next snapshot.
+                    // A node that joined after the nodes were listed appears in the next snapshot.
                     for at in names_of_job.iter().filter_map(|name| names.get(name.as_str())) {
                         snapshot.nodes[*at].work.push(job.work());
                     }
                 }
-                Place::Waits => {
+                Placement::Waits => {
                     let work = job.waits(&running, waited.contains(&job.job_id));
                     if work.not_for_machines.is_none() {
                         waiting.insert(job.job_id);
@@ -130,12 +131,13 @@ impl Scheduler for Slurm {
         let nodes: Vec<Node> = self.api.list("nodes").await?;
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let busy: Vec<bool> = nodes.iter().map(Node::is_busy).collect();
-        let nodes = nodes.into_iter().map(Node::seen).collect();
+        let nodes = nodes.into_iter().map(Node::describe).collect();
         let mut snapshot = Snapshot { nodes, waiting: Vec::new() };
-        self.place(jobs, &mut snapshot)?;
+        self.add_jobs(jobs, &mut snapshot)?;
         for (node, is_busy) in snapshot.nodes.iter_mut().zip(busy) {
             if is_busy && node.work.is_empty() {
-                // It ended between the two answers, or Slurm shows this user no jobs of others (`PrivateData`).
+                // The job finished between the two requests, or `PrivateData` hides other users'
+                // jobs.
                 node.work
                     .push(Work { id: "a job that Slurm does not list".into(), ..Work::default() });
             }
@@ -146,7 +148,11 @@ impl Scheduler for Slurm {
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
         let reason = format!("{OWN_REASON}{reason}");
         match self.node(node).await? {
-            Some(seen) if seen.is_held() && (!seen.is_ours() || seen.reason == reason) => Ok(()),
+            Some(current)
+                if current.is_held() && (!current.is_ours() || current.reason == reason) =>
+            {
+                Ok(())
+            }
             Some(_) => self.change(node, ("DRAIN", &reason)).await,
             None => Ok(()),
         }
@@ -154,40 +160,44 @@ impl Scheduler for Slurm {
 
     async fn release(&self, node: &str) -> Result<(), SchedulerError> {
         match self.node(node).await? {
-            Some(seen) if seen.is_held() && seen.is_ours() => {
+            Some(current) if current.is_held() && current.is_ours() => {
                 self.change(node, ("RESUME", RELEASED)).await
             }
             _ => Ok(()),
         }
     }
 
-    /// Slurm takes no job off a node but by ending it. Those that may be requeued are, when their node is down.
+    /// Sets the node down at the deadline, because Slurm cannot move a running job. Slurm then
+    /// requeues the jobs that allow it.
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
         if eviction == Eviction::Graceful {
             return Ok(());
         }
         match self.node(node).await? {
-            // The reason stays, whoever gave it.
-            Some(seen) if seen.is_held() && !seen.is_down() => {
-                self.change(node, ("DOWN", &seen.reason)).await
+            // The existing reason is kept, even if an operator set it.
+            Some(current) if current.is_held() && !current.is_down() => {
+                self.change(node, ("DOWN", &current.reason)).await
             }
             _ => Ok(()),
         }
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
-        // One of a configuration file would be back when slurmctld starts again.
-        let Some(seen) = self.node(node).await?.filter(Node::is_dynamic) else { return Ok(()) };
+        // A node from the configuration file would reappear when slurmctld restarts.
+        let Some(current) = self.node(node).await?.filter(Node::is_dynamic) else { return Ok(()) };
         let known = [NO_SUCH_NODE, BUSY];
         if self.api.change((Method::DELETE, node), None, &known).await? != Some(BUSY) {
             return Ok(());
         }
-        // Its machine is gone, and its jobs with it: without this, they would wait for `SlurmdTimeout`.
-        let reason = match seen.is_held() {
-            true => seen.reason,
+        // The machine is gone, so setting the node down terminates its jobs without waiting for
+        // `SlurmdTimeout`.
+        let reason = match current.is_held() {
+            true => current.reason,
             false => format!("{OWN_REASON}its machine is gone"),
         };
         self.change(node, ("DOWN", &reason)).await?;
-        Err(SchedulerError::Failed("its jobs are ending; it is removed after them".to_owned()))
+        Err(SchedulerError::Failed(
+            "its jobs are terminating; the node will be removed afterwards".to_owned(),
+        ))
     }
 }

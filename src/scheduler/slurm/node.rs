@@ -4,11 +4,12 @@ use serde::Deserialize;
 
 use crate::{OWN_REASON, SchedulerNode};
 
-/// The reason of a node that works again after we held it. Slurm would keep ours, also when it later finds the node down by
-/// itself, and the node would look held by us.
+/// The reason that Navarch sets when it resumes a node. Slurm would otherwise keep Navarch's old
+/// reason, and the node would appear cordoned by Navarch if it later went down.
 pub(super) const RELEASED: &str = "released by navarch";
 
-/// Source: `v0.0.42_node` in the OpenAPI specification of Slurm.
+/// The fields of a Slurm node that Navarch reads. Source: `v0.0.42_node` in Slurm's OpenAPI
+/// specification.
 #[derive(Deserialize)]
 pub(super) struct Node {
     pub(super) name: String,
@@ -32,7 +33,7 @@ impl Node {
         self.state.iter().any(|state| states.contains(&state.as_str()))
     }
 
-    /// It takes no new jobs, whoever has seen to that.
+    /// Returns whether the node accepts no new jobs, regardless of who caused that.
     pub(super) fn is_held(&self) -> bool {
         self.is(&["DRAIN", "DOWN", "FAIL", "ERROR"])
     }
@@ -49,13 +50,13 @@ impl Node {
         self.is(&["ALLOCATED", "MIXED", "COMPLETING"])
     }
 
-    /// It joined by itself (`slurmd -Z`), and may be deleted.
+    /// Returns whether the node registered itself (`slurmd -Z`) and can therefore be deleted.
     pub(super) fn is_dynamic(&self) -> bool {
         self.is(&["DYNAMIC_NORM"])
     }
 
-    /// Without its work, which is not told here.
-    pub(super) fn seen(self) -> SchedulerNode {
+    /// Converts the node to a scheduler node. Its work is added later from the job list.
+    pub(super) fn describe(self) -> SchedulerNode {
         let is_there = !self.is(&["FUTURE", "POWERED_DOWN", "POWERING_UP", "UNKNOWN"]);
         let (mut cordoned_by_us, mut cordoned_by_others) = (None, None);
         match self.reason.strip_prefix(OWN_REASON) {
@@ -68,7 +69,8 @@ impl Node {
         }
         SchedulerNode {
             is_there,
-            // Source: "Node state codes" in sinfo(1). The flag appears some time before SlurmdTimeout sets the node DOWN.
+            // The flag appears before `SlurmdTimeout` sets the node DOWN. Source: "Node state
+            // codes" in sinfo(1).
             is_responding: is_there && !self.is(&["NOT_RESPONDING"]),
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
@@ -96,41 +98,43 @@ mod tests {
 
     use super::*;
 
-    fn seen(state: &[&str], reason: &str) -> SchedulerNode {
+    fn describe(state: &[&str], reason: &str) -> SchedulerNode {
         let node = json!({ "name": "n1", "state": state, "reason": reason, "instance_id": "i-1" });
-        serde_json::from_value::<Node>(node).unwrap().seen()
+        serde_json::from_value::<Node>(node).unwrap().describe()
     }
 
-    /// Without it a node that a person drained would be set to work again, or ours never.
     #[test]
-    fn who_holds_a_node_is_told_by_its_state_and_reason() {
+    fn cordon_owner_is_derived_from_node_state_and_reason() {
         let of = |state: &[&str], reason: &str| {
-            let seen = seen(state, reason);
-            (seen.cordoned_by_us, seen.cordoned_by_others)
+            let node = describe(state, reason);
+            (node.cordoned_by_us, node.cordoned_by_others)
         };
         let text = |text: &str| Some(text.to_owned());
         assert_eq!(of(&["MIXED", "DRAIN"], "navarch: XID 79"), (text("XID 79"), None));
         assert_eq!(of(&["IDLE", "DRAIN"], "new cables"), (None, text("new cables")));
-        assert_eq!(of(&["IDLE"], "navarch: XID 79"), (None, None), "it works again");
+        assert_eq!(
+            of(&["IDLE"], "navarch: XID 79"),
+            (None, None),
+            "a resumed node is not cordoned"
+        );
         assert_eq!(of(&["DOWN"], "Not responding"), (None, text("Not responding")));
         assert_eq!(of(&["DOWN"], RELEASED), (None, text("DOWN in Slurm")));
     }
 
     #[test]
-    fn a_node_responds_unless_slurm_flags_it() {
-        assert!(seen(&["ALLOCATED"], "").is_responding);
-        assert!(seen(&["MIXED", "DRAIN"], "navarch: no heartbeat").is_responding);
-        assert!(!seen(&["ALLOCATED", "NOT_RESPONDING"], "").is_responding);
-        assert!(!seen(&["DOWN", "NOT_RESPONDING"], "Not responding").is_responding);
+    fn node_is_responding_unless_flagged_not_responding() {
+        assert!(describe(&["ALLOCATED"], "").is_responding);
+        assert!(describe(&["MIXED", "DRAIN"], "navarch: no heartbeat").is_responding);
+        assert!(!describe(&["ALLOCATED", "NOT_RESPONDING"], "").is_responding);
+        assert!(!describe(&["DOWN", "NOT_RESPONDING"], "Not responding").is_responding);
     }
 
-    /// Without it places for machines that may come would count as idle machines.
     #[test]
-    fn a_place_without_a_machine_is_no_machine() {
-        assert!(seen(&["IDLE", "DYNAMIC_NORM"], "").is_there);
+    fn future_and_powered_down_nodes_have_no_machine() {
+        assert!(describe(&["IDLE", "DYNAMIC_NORM"], "").is_there);
         for state in [&["FUTURE"][..], &["IDLE", "CLOUD", "POWERED_DOWN"]] {
-            assert!(!seen(state, "").is_there, "{state:?}");
+            assert!(!describe(state, "").is_there, "{state:?}");
         }
-        assert_eq!(seen(&["IDLE"], "").machine_ids, ["i-1"]);
+        assert_eq!(describe(&["IDLE"], "").machine_ids, ["i-1"]);
     }
 }

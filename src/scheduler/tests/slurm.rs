@@ -1,4 +1,4 @@
-//! The client of Slurm against a real cluster, which `tests/peers/slurm.sh` starts on loopback.
+//! Tests the Slurm client against a real cluster, which `tests/peers/slurm.sh` starts on loopback.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::{
@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 const NODE: &str = "gpu-01";
 
-/// A Slurm cluster, which ends with it.
+/// A local Slurm cluster that is stopped on drop.
 struct Cluster {
     folder: TempDir,
     machines: Vec<Child>,
@@ -40,12 +40,12 @@ impl Cluster {
 
     fn script(&self, verb: &str, rest: &[&str]) -> String {
         let output = self.command(verb, rest).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{verb} {rest:?}: {said}");
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success(), "{verb} {rest:?}: {text}");
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Runs one of Slurm's own programs.
+    /// Runs a Slurm command and returns its output.
     fn run(&self, line: &str) -> String {
         self.script("run", &line.split(' ').collect::<Vec<_>>())
     }
@@ -91,30 +91,30 @@ fn script() -> Command {
     command
 }
 
-/// What is missing for a Slurm, if anything is.
+/// Returns the missing prerequisites for running Slurm, if any.
 fn missing() -> Option<String> {
     let output = script().arg("missing").output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    (!said.trim().is_empty()).then(|| said.trim().to_owned())
+    let text = String::from_utf8(output.stdout).unwrap();
+    (!text.trim().is_empty()).then(|| text.trim().to_owned())
 }
 
-/// The first snapshot that is as expected.
+/// Polls Slurm until a snapshot satisfies the condition, and returns that snapshot.
 async fn until(
     slurm: &Slurm,
     what: &str,
-    is_so: impl Fn(&Snapshot) -> bool + Send + Sync,
+    predicate: impl Fn(&Snapshot) -> bool + Send + Sync,
 ) -> Snapshot {
     let clock = Clock::system();
     let mut last = None;
     for _ in 0..150 {
         let snapshot = slurm.look().await.unwrap();
-        if is_so(&snapshot) {
+        if predicate(&snapshot) {
             return snapshot;
         }
         last = Some(snapshot);
         clock.sleep(Duration::from_millis(200)).await;
     }
-    panic!("never {what}: {last:#?}");
+    panic!("timed out waiting for the condition `{what}`: {last:#?}");
 }
 
 fn node(snapshot: &Snapshot) -> &SchedulerNode {
@@ -125,16 +125,15 @@ fn is_busy(snapshot: &Snapshot) -> bool {
     snapshot.nodes.iter().any(|node| !node.work.is_empty())
 }
 
-/// Without it nobody would know whether a real Slurm understands us, and we it.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_real_slurm_tells_its_work_and_lets_its_nodes_be_held() {
+async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     if let Some(why) = missing() {
         println!("{why}");
         return;
     }
     let mut cluster = Cluster::begin();
     let slurm = cluster.client(cluster.folder.path().join("jwt.key"));
-    assert_eq!(slurm.look().await.unwrap(), Snapshot::default(), "FUTURE nodes are no machines");
+    assert_eq!(slurm.look().await.unwrap(), Snapshot::default(), "FUTURE nodes must not be listed");
 
     cluster.submit("--gpus=8 --job-name=first");
     cluster.submit("--gpus-per-node=4 --array=1-6%2");
@@ -161,15 +160,22 @@ async fn a_real_slurm_tells_its_work_and_lets_its_nodes_be_held() {
     );
     assert!(seen.work[0].to_string().ends_with("(root, first)"), "{}", seen.work[0]);
 
-    held_by_both(&cluster, &slurm).await;
+    operator_drain_is_preserved(&cluster, &slurm).await;
 
     slurm.hold(NODE, "XID 79").await.unwrap();
     slurm.evict(NODE, Eviction::Graceful).await.unwrap();
-    assert!(is_busy(&slurm.look().await.unwrap()), "its job runs on");
+    assert!(
+        is_busy(&slurm.look().await.unwrap()),
+        "a graceful eviction must leave the job running"
+    );
     slurm.evict(NODE, Eviction::Everything).await.unwrap();
     let snapshot = until(&slurm, "emptied", |seen| !is_busy(seen)).await;
     assert_eq!(node(&snapshot).cordoned_by_us.as_deref(), Some("XID 79"));
-    assert!(waits(&snapshot).contains(&(1, 1, 8)), "the job waits again: {:?}", snapshot.waiting);
+    assert!(
+        waits(&snapshot).contains(&(1, 1, 8)),
+        "the evicted job must be pending again: {:?}",
+        snapshot.waiting
+    );
 
     cluster.machines.pop().unwrap().kill().unwrap();
     slurm.remove(NODE).await.unwrap();
@@ -179,11 +185,12 @@ async fn a_real_slurm_tells_its_work_and_lets_its_nodes_be_held() {
         done.unwrap();
     }
 
-    refuses_strangers(&cluster).await;
+    bad_credentials_and_outages_are_errors(&cluster).await;
 }
 
-/// What a person drained stays drained, with their words; what we drained works again when we say so.
-async fn held_by_both(cluster: &Cluster, slurm: &Slurm) {
+/// Checks that an operator's drain and reason are preserved, and that Navarch can release its own
+/// drain.
+async fn operator_drain_is_preserved(cluster: &Cluster, slurm: &Slurm) {
     cluster.script(
         "run",
         &["scontrol", "update", &format!("nodename={NODE}"), "state=drain", "reason=new cables"],
@@ -209,12 +216,13 @@ async fn held_by_both(cluster: &Cluster, slurm: &Slurm) {
     let reason = cluster.run(&format!("scontrol show node {NODE}"));
     assert!(
         reason.contains("released by navarch"),
-        "an old reason would be taken for ours: {reason}"
+        "the release must overwrite Navarch's old reason: {reason}"
     );
 }
 
-/// A cluster that does not answer has no idle nodes.
-async fn refuses_strangers(cluster: &Cluster) {
+/// Checks that a wrong key, a missing key and a stopped controller each yield an error instead of
+/// an empty snapshot.
+async fn bad_credentials_and_outages_are_errors(cluster: &Cluster) {
     let wrong = cluster.folder.path().join("wrong.key");
     fs::write(&wrong, "another key").unwrap();
     let error = cluster.client(wrong).look().await.unwrap_err();

@@ -1,4 +1,4 @@
-//! How a [`LiveScene`] carries out the steps of a timeline.
+//! Executes timeline steps on a [`LiveScene`].
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ use super::{configuration::is_simulated, operator::REASON, scene::LiveScene};
 use crate::{
     acts::draw,
     error::SimError,
-    step::{Choice, Drought, Failure, Step},
+    step::{CapacityOutage, Choice, Failure, Step},
 };
 
 impl LiveScene<'_> {
-    /// Carries a step out; what it came to, or why not.
+    /// Executes a step. Returns a description of the result, or an error message.
     pub(super) async fn act(&mut self, step: &Step) -> Result<String, String> {
         match step {
             Step::Load(load) => {
@@ -34,25 +34,28 @@ impl LiveScene<'_> {
                     utilization: None,
                     ttl_ms: queue.ttl_ms,
                 };
-                let told = self.operator.call::<ReportPoolMetrics>("report the figures", request);
-                told.await.map(|_| String::new())
+                let reported =
+                    self.operator.call::<ReportPoolMetrics>("report the pool metrics", request);
+                reported.await.map(|_| String::new())
             }
             Step::Fail(choice, failure) => self.fail(choice, failure).await,
             Step::Revive(choice) => self.revive(choice).await,
-            Step::Drought(drought) => self.set_capacity_outage(drought, true),
-            Step::DroughtEnds(drought) => self.set_capacity_outage(drought, false),
+            Step::CapacityOutage(outage) => self.set_capacity_outage(outage, true),
+            Step::CapacityOutageEnds(outage) => self.set_capacity_outage(outage, false),
             Step::CloudFault { provider, fault } => match self.clouds.of(provider) {
                 Some(cloud) => {
                     cloud.set_fault(*fault).map(|()| String::new()).map_err(SimError::from)
                 }
                 None => Ok(String::new()),
             },
-            Step::Cordon(choice) => self.order(choice, NodeCommandType::Cordon, None).await,
+            Step::Cordon(choice) => self.issue_command(choice, NodeCommandType::Cordon, None).await,
             Step::Drain(choice, deadline_ms) => {
                 let deadline = Some(format_millis(*deadline_ms));
-                self.order(choice, NodeCommandType::Drain, deadline).await
+                self.issue_command(choice, NodeCommandType::Drain, deadline).await
             }
-            Step::Uncordon(choice) => self.order(choice, NodeCommandType::Uncordon, None).await,
+            Step::Uncordon(choice) => {
+                self.issue_command(choice, NodeCommandType::Uncordon, None).await
+            }
             Step::Scale { pool, nodes, hold_ms } => {
                 let request = ScalePoolRequest {
                     name: pool.clone(),
@@ -78,21 +81,22 @@ impl LiveScene<'_> {
         .map_err(|error: SimError| error.to_string())
     }
 
-    async fn order(
+    async fn issue_command(
         &self,
         choice: &Choice,
         kind: NodeCommandType,
         deadline: Option<String>,
     ) -> Result<String, SimError> {
-        let chosen = self.choose(choice, |node| can_be_told(node, kind)).await?;
+        let chosen = self.choose(choice, |node| is_affected_by(node, kind)).await?;
         let ids: Vec<_> = chosen.into_keys().collect();
-        self.operator.order(&ids, kind, deadline).await?;
+        self.operator.issue_command(&ids, kind, deadline).await?;
         Ok(ids.join(", "))
     }
 
     async fn fail(&self, choice: &Choice, failure: &Failure) -> Result<String, SimError> {
         let well = |node: &NodeInfo| {
-            takes_part(node) && self.clouds.is_well(&node.provider, &node.node_id) == Some(true)
+            is_in_service(node)
+                && self.clouds.is_fault_free(&node.provider, &node.node_id) == Some(true)
         };
         let chosen = self.choose(choice, well).await?;
         for (id, provider) in &chosen {
@@ -101,11 +105,12 @@ impl LiveScene<'_> {
                 Failure::Silent => cloud.silence(id).await?,
                 Failure::Vanish => cloud.vanish(id).await?,
                 Failure::Xid(code, _) => {
-                    self.clouds.ail(id, NodeFault { xid: Some(*code), failing_check: None });
+                    self.clouds
+                        .set_node_fault(id, NodeFault { xid: Some(*code), failing_check: None });
                 }
                 Failure::Check(name) => {
                     let failing_check = Some(name.clone());
-                    self.clouds.ail(id, NodeFault { failing_check, xid: None });
+                    self.clouds.set_node_fault(id, NodeFault { failing_check, xid: None });
                 }
             }
         }
@@ -113,11 +118,12 @@ impl LiveScene<'_> {
     }
 
     async fn revive(&self, choice: &Choice) -> Result<String, SimError> {
-        let ill =
-            |node: &NodeInfo| self.clouds.is_well(&node.provider, &node.node_id) == Some(false);
-        let chosen = self.choose(choice, ill).await?;
+        let faulty = |node: &NodeInfo| {
+            self.clouds.is_fault_free(&node.provider, &node.node_id) == Some(false)
+        };
+        let chosen = self.choose(choice, faulty).await?;
         for (id, provider) in &chosen {
-            self.clouds.ail(id, NodeFault::default());
+            self.clouds.set_node_fault(id, NodeFault::default());
             if let Some(cloud) = self.clouds.of(provider) {
                 cloud.revive(id).await?;
             }
@@ -125,15 +131,17 @@ impl LiveScene<'_> {
         Ok(joined(&chosen))
     }
 
-    fn set_capacity_outage(&self, drought: &Drought, dry: bool) -> Result<String, SimError> {
-        // The reader has checked that there is such a provider, and each has a cloud.
-        if let Some(cloud) = self.clouds.of(&drought.provider) {
-            cloud.set_capacity_outage(drought.instance_type.as_deref(), dry)?;
+    fn set_capacity_outage(&self, outage: &CapacityOutage, dry: bool) -> Result<String, SimError> {
+        // The lookup cannot fail, because the parser validates provider names and every provider
+        // has a cloud.
+        if let Some(cloud) = self.clouds.of(&outage.provider) {
+            cloud.set_capacity_outage(outage.instance_type.as_deref(), dry)?;
         }
         Ok(String::new())
     }
 
-    /// Draws nodes of a pool among those that pass; answers the provider of each.
+    /// Randomly selects nodes of a pool from those that match the predicate. Returns a map from
+    /// node ID to provider.
     async fn choose(
         &self,
         choice: &Choice,
@@ -141,14 +149,14 @@ impl LiveScene<'_> {
     ) -> Result<BTreeMap<String, String>, SimError> {
         let request = ListNodesRequest { pool: choice.pool.clone(), ..ListNodesRequest::default() };
         let mut providers = eligible(self.operator.nodes(request).await?, passes);
-        let drawn = draw(&self.chance, providers.keys().cloned().collect(), choice);
+        let drawn = draw(&self.rng, providers.keys().cloned().collect(), choice);
         providers.retain(|id, _| drawn.contains(id));
         Ok(providers)
     }
 }
 
-/// The simulated nodes among those that pass, and the provider of each. A node that is not simulated may count towards a
-/// pool of the same name, and no step is about it.
+/// Returns the simulated nodes that match the predicate, with their providers. Real nodes are
+/// excluded because they may belong to a pool of the same name.
 fn eligible(nodes: Vec<NodeInfo>, passes: impl Fn(&NodeInfo) -> bool) -> BTreeMap<String, String> {
     let nodes = nodes.into_iter().filter(|node| is_simulated(node) && passes(node));
     nodes.map(|node| (node.node_id, node.provider)).collect()
@@ -158,8 +166,8 @@ fn joined(nodes: &BTreeMap<String, String>) -> String {
     nodes.keys().map(String::as_str).collect::<Vec<_>>().join(", ")
 }
 
-/// Whether the node's machine does the pool's work.
-fn takes_part(node: &NodeInfo) -> bool {
+/// Returns whether the node is active, cordoned or unhealthy, and not lost.
+fn is_in_service(node: &NodeInfo) -> bool {
     let at_work = match node.status() {
         NodeStatus::Active | NodeStatus::Cordoned | NodeStatus::Unhealthy => true,
         NodeStatus::Draining | NodeStatus::Terminated | NodeStatus::Unknown => false,
@@ -167,13 +175,13 @@ fn takes_part(node: &NodeInfo) -> bool {
     at_work && !node.lost
 }
 
-/// Whether an order would change anything about a node.
-fn can_be_told(node: &NodeInfo, kind: NodeCommandType) -> bool {
+/// Returns whether a command of this kind would change the node's state.
+fn is_affected_by(node: &NodeInfo, kind: NodeCommandType) -> bool {
     match kind {
         NodeCommandType::Cordon => {
             matches!(node.status(), NodeStatus::Active | NodeStatus::Unhealthy)
         }
-        NodeCommandType::Drain => takes_part(node),
+        NodeCommandType::Drain => is_in_service(node),
         NodeCommandType::Uncordon => matches!(
             node.status(),
             NodeStatus::Cordoned | NodeStatus::Draining | NodeStatus::Unhealthy
@@ -191,9 +199,8 @@ mod tests {
     use super::*;
     use crate::live::configuration::SIMULATED;
 
-    /// Without it a scenario could cordon or drain a machine that somebody works on.
     #[test]
-    fn steps_are_about_simulated_nodes_alone() {
+    fn steps_select_only_simulated_nodes() {
         let node = |id: &str, labels: &[(&str, &str)]| NodeInfo {
             node_id: id.to_owned(),
             provider: "cloud".to_owned(),
@@ -217,7 +224,7 @@ mod tests {
             ]
         };
         for kind in [NodeCommandType::Cordon, NodeCommandType::Drain] {
-            let chosen = eligible(nodes(), |node| can_be_told(node, kind));
+            let chosen = eligible(nodes(), |node| is_affected_by(node, kind));
             assert_eq!(joined(&chosen), "simulated");
         }
         assert_eq!(joined(&eligible(nodes(), |_| false)), "");

@@ -13,34 +13,36 @@ use navarch_proto::fleet::ProviderSpec;
 use tokio_util::sync::CancellationToken;
 
 use super::options::LiveOptions;
-use crate::{bills::Bills, error::SimError, scenario::Scenario};
+use crate::{cost_report::CostReport, error::SimError, scenario::Scenario};
 
-/// A fake cloud for each provider of any of a scenario's configurations, with the agents of its machines.
+/// The fake clouds of a live run, one per provider in the scenario, with their simulated agents.
 pub(super) struct Clouds {
-    /// By provider.
+    /// Fault injection handles by provider name.
     controls: BTreeMap<String, Controls>,
-    /// By provider.
+    /// Cloud URLs by provider name.
     urls: BTreeMap<String, String>,
-    pub(super) bills: Arc<Bills>,
+    pub(super) bills: Arc<CostReport>,
     pub(super) loads: Arc<Loads>,
     ailments: Arc<NodeFaults>,
-    /// Why a cloud has ended too early.
+    /// The error of a cloud that stopped early, if any.
     failure: Arc<Mutex<Option<String>>>,
     tasks: Vec<TaskHandle>,
     stop: CancellationToken,
 }
 
-/// Puts what a cloud sells on the bills.
+/// Records a fake cloud's launches and terminations in the cost report.
 #[derive(Debug)]
-struct Cashier {
+struct CostRecorder {
     provider: String,
-    bills: Arc<Bills>,
+    bills: Arc<CostReport>,
 }
 
-impl Watcher for Cashier {
+impl Watcher for CostRecorder {
     fn changed(&self, change: &Change, at_ms: u64) {
         match change {
-            Change::Bought { machine, .. } => self.bills.sold(&self.provider, machine, at_ms),
+            Change::Bought { machine, .. } => {
+                self.bills.record_launch(&self.provider, machine, at_ms)
+            }
             Change::Ended { id, .. } => self.bills.ended(&self.provider, id, at_ms),
             Change::Delayed { .. } | Change::Dropped { .. } | Change::Agent { .. } => {}
         }
@@ -48,7 +50,7 @@ impl Watcher for Cashier {
 }
 
 impl Clouds {
-    /// Starts them, each on a port of its own.
+    /// Starts the fake clouds, each on a separate port.
     pub(super) async fn start(
         scenario: &Scenario,
         options: &LiveOptions,
@@ -92,12 +94,12 @@ impl Clouds {
             ailments: Arc::clone(&self.ailments),
             ..AgentOptions::new(options.replicas.clone())
         };
-        let cashier = Cashier { provider: spec.name.clone(), bills: Arc::clone(&self.bills) };
+        let recorder = CostRecorder { provider: spec.name.clone(), bills: Arc::clone(&self.bills) };
         let ledger = options.directory.join(format!("cloud-{}.jsonl", spec.name));
         let cloud = FakeCloudOptions {
             cloud: plan.options(spec.gpu_count),
             agents: Some(agents),
-            watcher: Some(Arc::new(cashier)),
+            watcher: Some(Arc::new(recorder)),
             ..FakeCloudOptions::new(authority(&options.cloud_host, 0), ledger)
         };
         let (clock, spawner) = (options.client.clock.clone(), Arc::clone(&options.client.spawner));
@@ -115,34 +117,35 @@ impl Clouds {
         Ok(())
     }
 
-    /// Where each is, by provider.
+    /// Returns the cloud URLs by provider name.
     pub(super) fn urls(&self) -> &BTreeMap<String, String> {
         &self.urls
     }
 
-    /// The levers of a provider's cloud.
+    /// Returns the fault injection handle for a provider's cloud.
     pub(super) fn of(&self, provider: &str) -> Option<&Controls> {
         self.controls.get(provider)
     }
 
-    /// Whether a node's machine has an agent that nothing is wrong with; none: there is no such machine.
-    pub(super) fn is_well(&self, provider: &str, node_id: &str) -> Option<bool> {
+    /// Returns whether the node's agent is running without faults, or `None` if the machine does
+    /// not exist.
+    pub(super) fn is_fault_free(&self, provider: &str, node_id: &str) -> Option<bool> {
         let on = self.of(provider)?.is_on(node_id)?;
         Some(on && self.ailments.of(node_id).is_none())
     }
 
-    /// Says what is wrong with a node.
-    pub(super) fn ail(&self, node_id: &str, ailment: NodeFault) {
-        self.ailments.set(node_id, ailment);
+    /// Sets the health fault that a node's agent reports.
+    pub(super) fn set_node_fault(&self, node_id: &str, fault: NodeFault) {
+        self.ailments.set(node_id, fault);
     }
 
-    /// Fails where a cloud has ended too early.
+    /// Returns an error if a cloud stopped early.
     pub(super) fn check(&self) -> Result<(), SimError> {
         let failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
         failure.clone().map_or(Ok(()), |reason| Err(SimError::CloudEnded(reason)))
     }
 
-    /// Stops them, and waits until their ledgers are closed.
+    /// Stops the clouds and waits for their audit logs to close.
     pub(super) async fn stop(self) {
         self.stop.cancel();
         for task in self.tasks {
@@ -151,7 +154,7 @@ impl Clouds {
     }
 }
 
-/// `host:port`, with brackets around an IPv6 address.
+/// Formats `host:port`, with brackets around an IPv6 address.
 fn authority(host: &str, port: u16) -> String {
     if host.contains(':') && !host.starts_with('[') {
         format!("[{host}]:{port}")

@@ -5,26 +5,27 @@ use navarch_proto::api::NodeInfo;
 
 use crate::configuration::Configuration;
 
-/// The label of pools that live runs make, and of their machines.
+/// The label on the pools and machines that live runs create.
 pub(super) const SIMULATED: &str = "simulated";
 
-/// Whether a node runs on a machine of a live run. All others are somebody's own.
+/// Returns whether a node was created by a live run. All other nodes are treated as real.
 pub(super) fn is_simulated(node: &NodeInfo) -> bool {
     let value = node.metadata.as_ref().and_then(|metadata| metadata.labels.get(SIMULATED));
     value.is_some_and(|value| value == "true")
 }
 
-/// A configuration as the group gets it.
+/// A scenario's configuration, adapted for a live group.
 #[derive(Clone, Debug)]
 pub(super) struct Applied {
     pub(super) yaml: Yaml,
-    /// The text of the health policy that it names.
+    /// The text of the configuration's health policy.
     pub(super) policy_yaml: String,
 }
 
 impl Applied {
-    /// A scenario's configuration with the fake clouds at `urls`, by name, as its providers. What it says of a replica
-    /// and of a workload system or a Prometheus server is left out, as in fast mode: none of these is simulated.
+    /// Points the configuration's providers at the fake clouds in `urls`, keyed by provider name.
+    /// Removes replica, workload system and Prometheus settings, which are not simulated in fast
+    /// mode either.
     pub(super) fn new(config: &Configuration, urls: &BTreeMap<String, String>) -> Self {
         let mut yaml = config.yaml.clone();
         yaml.remove("cluster");
@@ -41,7 +42,7 @@ impl Applied {
         Self { yaml, policy_yaml: config.fleet.policy_yaml.clone() }
     }
 
-    /// The same fleet with nothing in it, and nothing that would put something into it.
+    /// Returns the same configuration with `min_nodes: 0` and no autoscaling in every pool.
     pub(super) fn at_zero(&self) -> Self {
         let mut zero = self.clone();
         for (_, pool) in zero.yaml.map_mut("pools").entries_mut() {
@@ -51,7 +52,7 @@ impl Applied {
         zero
     }
 
-    /// No fleet at all.
+    /// Returns an empty configuration.
     pub(super) fn nothing() -> Self {
         let yaml = Yaml::map([("server", Yaml::map([]))]);
         Self { yaml, policy_yaml: String::new() }
@@ -85,9 +86,8 @@ config:
 assertions: [{lost_nodes: 0}]
 ";
 
-    /// Without it a scenario could reach a real workload system, or machines could not be told from real ones.
     #[test]
-    fn a_group_gets_fake_clouds_and_labelled_pools() {
+    fn live_config_uses_fake_clouds_labels_pools_and_drops_notifier() {
         let scenario = parse(SCENARIO, "s.yaml").unwrap();
         let urls = BTreeMap::from([("cloud".to_owned(), "http://127.0.0.1:7".to_owned())]);
         let applied = Applied::new(&scenario.config, &urls);

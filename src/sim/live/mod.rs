@@ -1,20 +1,20 @@
-//! Playing a scenario against a real group, with real calls of agents and operators, in real time.
+//! Runs a scenario against a real group in real time, using real agent and operator API calls.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `options` | which group, and what may be done to it |
-//! | `operator` | what an operator asks of a group |
-//! | `holdings` | what a group has already, which no scenario may take away |
-//! | `configuration` | the scenario's configuration as the group gets it |
-//! | `clouds` | a fake cloud with agents for each provider, in this process |
-//! | `scene`, `acts` | the group, the clouds and the agents as one stage |
-//! | `clearing` | taking everything back afterwards |
+//! | `options` | the target group and run options |
+//! | `operator` | operator API calls |
+//! | `existing_resources` | protects the group's existing resources from a scenario |
+//! | `configuration` | adapts the scenario's configuration for the group |
+//! | `clouds` | an in-process fake cloud with agents for each provider |
+//! | `scene`, `acts` | the group, clouds and agents as a simulation target |
+//! | `cleanup` | cleanup after a run |
 
 mod acts;
-mod clearing;
+mod cleanup;
 mod clouds;
 mod configuration;
-mod holdings;
+mod existing_resources;
 mod operator;
 mod options;
 mod scene;
@@ -27,12 +27,13 @@ use super::{
     scenario::Scenario,
 };
 
-/// Plays a scenario against a running group, and takes back what it brought unless the group ends anyway.
+/// Runs a scenario against a running group. Afterward, removes the scenario's resources unless the
+/// group is temporary.
 ///
 /// # Errors
 ///
-/// If the group has a fleet already, or the scenario cannot be played to its end; an assertion that fails is no
-/// error.
+/// Fails if the group already has a fleet or the scenario cannot run to completion. A failed
+/// assertion is not an error.
 pub async fn run_live(scenario: &Scenario, options: &LiveOptions) -> Result<Run, SimError> {
     let operator = Operator::new(options)?;
     let clouds = Clouds::start(scenario, options).await?;
@@ -48,37 +49,39 @@ async fn on(
     options: &LiveOptions,
 ) -> Result<Run, SimError> {
     let first = Applied::new(&scenario.config, clouds.urls());
-    let found = holdings::Holdings::of(operator).await?;
+    let found = existing_resources::ExistingResources::of(operator).await?;
     if found.check(options.force)? {
         let left = Applied::new(found.configuration(scenario)?, clouds.urls());
-        options.tell("what an earlier run left is given back first");
-        clearing::clear(operator, &left, options).await?;
+        options.report_progress("removing the resources left by an earlier run");
+        cleanup::clear(operator, &left, options).await?;
     }
     let mut scene = match LiveScene::open(operator, clouds, scenario, options).await {
         Ok(scene) => scene,
         Err(error) => {
-            // The group may have taken the configuration all the same, and buy by it.
-            if error.leaves_open() {
-                take_back(operator, &first, options).await;
+            // The group may have applied the configuration despite the error, and would then launch
+            // machines.
+            if error.may_have_succeeded() {
+                clean_up(operator, &first, options).await;
             }
             return Err(error);
         }
     };
     let run = play(scenario, Mode::Live, &mut scene).await;
-    take_back(operator, scene.applied(), options).await;
+    clean_up(operator, scene.applied(), options).await;
     run.map(|full| full.run)
 }
 
-/// Takes back what a scenario has brought, and tells where that fails; the scenario's own result counts.
-async fn take_back(operator: &Operator, applied: &Applied, options: &LiveOptions) {
+/// Removes the scenario's resources. A cleanup failure is only reported, so that it does not
+/// replace the scenario's result.
+async fn clean_up(operator: &Operator, applied: &Applied, options: &LiveOptions) {
     if options.ends_with_run {
         return;
     }
-    options.tell("taking back the scenario's pools and machines");
-    if let Err(error) = clearing::clear(operator, applied, options).await {
-        options.tell(&format!(
-            "the group was not left as it was found: {error}; run this scenario again with --live --force, which \
-             begins by taking back the rest"
+    options.report_progress("removing the scenario's pools and machines");
+    if let Err(error) = cleanup::clear(operator, applied, options).await {
+        options.report_progress(&format!(
+            "cleanup failed: {error}; run this scenario again with --live --force, which first \
+             removes the remaining resources"
         ));
     }
 }

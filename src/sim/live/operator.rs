@@ -12,39 +12,40 @@ use navarch_proto::api::{
 use super::{configuration::Applied, options::LiveOptions};
 use crate::error::SimError;
 
-/// How long a call may take: far longer than a change of leader.
+/// Timeout for one call. It is much longer than a leader election.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long all replicas together may be away.
-const AWAY_LIMIT: Duration = Duration::from_secs(15);
-/// Events read at once.
+/// How long all replicas may be unreachable before a call fails.
+const UNREACHABLE_LIMIT: Duration = Duration::from_secs(15);
+/// Maximum number of events per request.
 const PAGE: u32 = 1_000;
-/// Why people do it, as the journal tells.
+/// The reason recorded in the event log for a scenario's operator actions.
 pub(super) const REASON: &str = "by the scenario";
 
-/// What a scenario asks of a group as its operators would.
+/// Makes a scenario's operator API calls to a live group.
 pub(super) struct Operator {
     client: Client,
 }
 
 /// How a configuration is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
-    /// Not at all: only what it would change is asked.
-    Ask,
-    /// Unless it leaves out what has machines.
+pub(super) enum ApplyMode {
+    /// Only reports the changes that would be made.
+    DryRun,
+    /// Fails if the configuration omits a pool or provider that has machines.
     Plain,
-    /// What it leaves out is drained, given back and removed.
+    /// Drains, terminates and removes everything that the configuration omits.
     Force,
 }
 
 impl Operator {
     pub(super) fn new(options: &LiveOptions) -> Result<Self, SimError> {
         let client =
-            ClientOptions { unreachable_after: Some(AWAY_LIMIT), ..options.client.clone() };
+            ClientOptions { unreachable_after: Some(UNREACHABLE_LIMIT), ..options.client.clone() };
         Ok(Self { client: Client::new(&options.replicas, client)? })
     }
 
-    /// Makes a call over changes of leader; `what` names it in an error, like `list the nodes`.
+    /// Makes a call, retrying across leader changes. `what` describes the call in errors, such as
+    /// `list the nodes`.
     pub(super) async fn call<R: Rpc>(
         &self,
         what: &str,
@@ -60,29 +61,29 @@ impl Operator {
         Ok(answer.pools)
     }
 
-    /// The nodes that a request asks for, by id.
+    /// Returns the nodes that match the request, ordered by ID.
     pub(super) async fn nodes(&self, request: ListNodesRequest) -> Result<Vec<NodeInfo>, SimError> {
         Ok(self.call::<ListNodes>("list the nodes", request).await?.nodes)
     }
 
-    /// Applies a configuration; answers what that changes.
+    /// Applies a configuration and returns the list of changes.
     pub(super) async fn apply(
         &self,
         config: &Applied,
-        manner: Manner,
+        mode: ApplyMode,
     ) -> Result<Vec<String>, SimError> {
         let request = ApplyFleetRequest {
             yaml: config.yaml.write(),
-            dry_run: manner == Manner::Ask,
+            dry_run: mode == ApplyMode::DryRun,
             policy_yaml: config.policy_yaml.clone(),
-            force: manner == Manner::Force,
+            force: mode == ApplyMode::Force,
             ..ApplyFleetRequest::default()
         };
         Ok(self.call::<ApplyFleet>("apply the configuration", request).await?.changes)
     }
 
-    /// Orders something of each of some nodes.
-    pub(super) async fn order(
+    /// Issues a command to each of the given nodes.
+    pub(super) async fn issue_command(
         &self,
         node_ids: &[String],
         kind: NodeCommandType,
@@ -108,18 +109,18 @@ impl Operator {
         Ok(())
     }
 
-    /// The index of the newest event of the journal; 0: there is none.
+    /// Returns the index of the newest event in the event log, or 0 if it is empty.
     pub(super) async fn last_index(&self) -> Result<u64, SimError> {
         let request = ListEventsRequest { limit: 1, ..ListEventsRequest::default() };
-        Ok(self.call::<ListEvents>("read the journal", request).await?.last_index)
+        Ok(self.call::<ListEvents>("read the event log", request).await?.last_index)
     }
 
-    /// All events after an index.
+    /// Returns all events after the given index.
     pub(super) async fn events_since(&self, mut since: u64) -> Result<Vec<FleetEvent>, SimError> {
         let mut events = Vec::new();
         loop {
             let request = ListEventsRequest { since, limit: PAGE, ..ListEventsRequest::default() };
-            let answer = self.call::<ListEvents>("read the journal", request).await?;
+            let answer = self.call::<ListEvents>("read the event log", request).await?;
             let Some(last) = answer.events.last() else { return Ok(events) };
             since = last.index;
             let whole = answer.events.len() < PAGE as usize;

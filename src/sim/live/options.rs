@@ -4,31 +4,33 @@ use navarch_client::ClientOptions;
 use secrecy::SecretString;
 use tokio_util::sync::CancellationToken;
 
-/// The group that a scenario is played against, and what may be done to it.
+/// Options for running a scenario against a live group.
 #[derive(Clone)]
 pub struct LiveOptions {
-    /// Its replicas: `host:port`, or with a scheme. Operators and agents call them.
+    /// Replica addresses that operators and agents call, as `host:port` or as URLs.
     pub replicas: Vec<String>,
-    /// How operators call them; agents do it alike, with a token of their own.
+    /// Client options for operator calls. Agents use the same TLS settings but a separate token.
     pub client: ClientOptions,
-    /// What agents send as `authorization: Bearer <token>`.
+    /// The token that agents send as `authorization: Bearer <token>`.
     pub agent_token: Option<SecretString>,
-    /// The host of this machine under which the replicas reach the fake clouds, which listen on it.
+    /// The local host name or address on which the fake clouds listen. The replicas must be able to
+    /// reach it.
     pub cloud_host: String,
-    /// Where the fake clouds' ledgers lie.
+    /// Directory for the fake clouds' audit logs.
     pub directory: PathBuf,
-    /// Replace a configuration that the group has, unless it has machines that are not simulated.
+    /// Whether to replace the group's existing configuration. A group with real machines is never
+    /// changed.
     pub force: bool,
-    /// Whether the group ends with the run, so that nothing need be taken back.
+    /// Whether the group is temporary, so that no cleanup is needed after the run.
     pub ends_with_run: bool,
-    /// Ends the run early.
+    /// Cancels the run.
     pub stop: CancellationToken,
-    /// Is told what goes on, in one line each.
+    /// Callback that receives one-line progress messages.
     pub news: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
 impl LiveOptions {
-    pub(super) fn tell(&self, line: &str) {
+    pub(super) fn report_progress(&self, line: &str) {
         (self.news)(line);
     }
 }

@@ -8,35 +8,35 @@ use navarch_proto::api::{FleetEvent, PoolInfo};
 use super::{
     clouds::Clouds,
     configuration::Applied,
-    operator::{Manner, Operator},
+    operator::{ApplyMode, Operator},
     options::LiveOptions,
 };
 use crate::{
     configuration::Configuration,
     error::SimError,
     scenario::Scenario,
-    snapshot::{PoolLook, Snapshot},
-    stage::Stage,
+    snapshot::{PoolSnapshot, Snapshot},
     step::Step,
+    target::SimulationTarget,
 };
 
-/// A group, the fake clouds that it buys from, and the agents of their machines.
+/// A live group, together with the scenario's fake clouds and simulated agents.
 pub(super) struct LiveScene<'a> {
     pub(super) operator: &'a Operator,
     pub(super) clouds: &'a Clouds,
     pub(super) clock: Clock,
     options: &'a LiveOptions,
-    /// Draws which nodes a step applies to.
-    pub(super) chance: SharedRng,
+    /// Selects the nodes that a step applies to.
+    pub(super) rng: SharedRng,
     applied: Applied,
-    /// The newest event before the scenario.
+    /// Index of the newest event before the scenario started.
     before: u64,
     start: Instant,
     now_ms: u64,
 }
 
 impl<'a> LiveScene<'a> {
-    /// Gives the group the scenario's first configuration; the scenario's time begins when it has it.
+    /// Applies the scenario's initial configuration and then starts the scenario's clock.
     pub(super) async fn open(
         operator: &'a Operator,
         clouds: &'a Clouds,
@@ -45,13 +45,13 @@ impl<'a> LiveScene<'a> {
     ) -> Result<Self, SimError> {
         let before = operator.last_index().await?;
         let applied = Applied::new(&scenario.config, clouds.urls());
-        operator.apply(&applied, Manner::Plain).await?;
+        operator.apply(&applied, ApplyMode::Plain).await?;
         let clock = options.client.clock.clone();
         Ok(Self {
             operator,
             clouds,
             options,
-            chance: SharedRng::seeded(scenario.seed),
+            rng: SharedRng::seeded(scenario.seed),
             applied,
             before,
             start: clock.now(),
@@ -60,27 +60,27 @@ impl<'a> LiveScene<'a> {
         })
     }
 
-    /// The configuration that the group has now.
+    /// Returns the most recently applied configuration.
     pub(super) fn applied(&self) -> &Applied {
         &self.applied
     }
 
-    /// Gives the group another one.
+    /// Applies a new configuration to the group.
     pub(super) async fn apply(
         &mut self,
         config: &Configuration,
         force: bool,
     ) -> Result<(), SimError> {
         let applied = Applied::new(config, self.clouds.urls());
-        let manner = if force { Manner::Force } else { Manner::Plain };
-        self.operator.apply(&applied, manner).await?;
+        let mode = if force { ApplyMode::Force } else { ApplyMode::Plain };
+        self.operator.apply(&applied, mode).await?;
         self.applied = applied;
         Ok(())
     }
 
-    fn pool_look(&self, pool: &PoolInfo, peaks: &BTreeMap<String, u32>) -> PoolLook {
+    fn pool_snapshot(&self, pool: &PoolInfo, peaks: &BTreeMap<String, u32>) -> PoolSnapshot {
         let busy = self.clouds.loads.of(&pool.name, self.clock.wall_ms());
-        PoolLook {
+        PoolSnapshot {
             target: pool.target,
             size: pool.size,
             healthy: pool.healthy_nodes,
@@ -91,7 +91,7 @@ impl<'a> LiveScene<'a> {
 }
 
 #[async_trait]
-impl Stage for LiveScene<'_> {
+impl SimulationTarget for LiveScene<'_> {
     async fn pass_until(&mut self, at_ms: u64) -> Result<(), SimError> {
         let due = self.start + Duration::from_millis(at_ms);
         tokio::select! {
@@ -107,22 +107,23 @@ impl Stage for LiveScene<'_> {
         let done = self.act(step).await;
         let result = done.map_err(|reason| SimError::Step { step: step.to_string(), reason })?;
         let colon = if result.is_empty() { "" } else { ": " };
-        self.options.tell(&format!("{}  {step}{colon}{result}", format_millis(self.now_ms)));
+        self.options
+            .report_progress(&format!("{}  {step}{colon}{result}", format_millis(self.now_ms)));
         Ok(result)
     }
 
-    async fn look(&mut self) -> Result<Snapshot, SimError> {
+    async fn observe(&mut self) -> Result<Snapshot, SimError> {
         let pools = self.operator.pools().await?;
         let total = self.clouds.bills.total(self.clock.wall_ms());
-        let look = |pool: &PoolInfo| (pool.name.clone(), self.pool_look(pool, &total.peaks));
+        let state = |pool: &PoolInfo| (pool.name.clone(), self.pool_snapshot(pool, &total.peaks));
         Ok(Snapshot {
-            pools: pools.iter().map(look).collect(),
+            pools: pools.iter().map(state).collect(),
             machines: total.machines,
-            bought: total.bought,
+            launched: total.launched,
             spending: total.spending,
             accounted: None,
             losses: None,
-            bought_twice: total.bought_twice,
+            duplicate_launches: total.duplicate_launches,
         })
     }
 

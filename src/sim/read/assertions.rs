@@ -3,7 +3,7 @@ use navarch_fleet::EventKind;
 
 use super::{names::Names, timeline::time};
 use crate::{
-    assertion::{Assertion, Claim, Range, When},
+    assertion::{Assertion, Condition, Range, When},
     training::losses::Cause,
 };
 
@@ -35,14 +35,14 @@ const KEYS: [&str; 14] = [
     CLAIMS[8],
     CLAIMS[9],
 ];
-/// The largest number that an assertion may speak of.
-const MOST: f64 = 1e12;
+/// The largest number allowed in an assertion.
+const MAX_VALUE: f64 = 1e12;
 
-/// `assertions`: what must hold, in the file's order.
+/// Parses the `assertions` list, in file order.
 pub(super) fn read(file: &Section<'_>, names: &Names, duration_ms: u64) -> Vec<Assertion> {
     let sections = file.sections("assertions", &KEYS);
     if sections.is_empty() {
-        let message = "no assertion: a run that nothing is asked of cannot fail; add at least one";
+        let message = "no assertion: a scenario without assertions cannot fail; add at least one";
         file.problem("assertions", message);
     }
     let read = |section: &Section<'_>| {
@@ -54,7 +54,7 @@ pub(super) fn read(file: &Section<'_>, names: &Names, duration_ms: u64) -> Vec<A
     sections.iter().filter_map(read).collect()
 }
 
-/// At the end unless the file says otherwise.
+/// Parses an assertion's time or period. The default is the end of the scenario.
 fn when(section: &Section<'_>, duration_ms: u64) -> Option<When> {
     let at_ms = match section.has("at") {
         true => time(section, "at", duration_ms)?,
@@ -93,10 +93,10 @@ fn at_no_time(section: &Section<'_>, duration_ms: u64) -> Option<When> {
     Some(When::At(duration_ms))
 }
 
-fn claim(section: &Section<'_>, names: &Names) -> Option<Claim> {
+fn claim(section: &Section<'_>, names: &Names) -> Option<Condition> {
     let claims: Vec<&str> = CLAIMS.into_iter().filter(|key| section.has(key)).collect();
     let &[key] = claims.as_slice() else {
-        // A claim that is not known has been reported by its name.
+        // An unknown key has already been reported, so a second error is not needed.
         if section.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
             let expected = CLAIMS.join(", ");
             let message = format!("expected one claim, found {}: {expected}", claims.len());
@@ -106,10 +106,10 @@ fn claim(section: &Section<'_>, names: &Names) -> Option<Claim> {
     };
     match key {
         "pool" => pool(section, names),
-        "lost_nodes" => Some(Claim::LostNodes(range(section, key)?)),
-        "replacements" => Some(Claim::Replacements(range(section, key)?)),
-        "machines_bought" => Some(Claim::MachinesBought(range(section, key)?)),
-        "spending" => Some(Claim::Spending(range(section, key)?)),
+        "lost_nodes" => Some(Condition::LostNodes(range(section, key)?)),
+        "replacements" => Some(Condition::Replacements(range(section, key)?)),
+        "machines_bought" => Some(Condition::MachinesLaunched(range(section, key)?)),
+        "spending" => Some(Condition::Spending(range(section, key)?)),
         "instances" => instances(section, names),
         "event" => event(section),
         "gpu_hours_lost" => gpu_hours_lost(section),
@@ -119,10 +119,10 @@ fn claim(section: &Section<'_>, names: &Names) -> Option<Claim> {
             if !peak.has("max") {
                 peak.missing("max", "8");
             }
-            Some(Claim::Peak { max: peak.whole("max", 0..=u32::MAX)?, pool: pool? })
+            Some(Condition::Peak { max: peak.whole("max", 0..=u32::MAX)?, pool: pool? })
         }
         _ => match section.flag(key)? {
-            true => Some(Claim::NothingBoughtTwice),
+            true => Some(Condition::NoDuplicateLaunches),
             false => {
                 section.problem(key, "only `true` can be asserted; leave it out otherwise");
                 None
@@ -131,7 +131,7 @@ fn claim(section: &Section<'_>, names: &Names) -> Option<Claim> {
     }
 }
 
-fn pool(section: &Section<'_>, names: &Names) -> Option<Claim> {
+fn pool(section: &Section<'_>, names: &Names) -> Option<Condition> {
     let pool = section.section("pool", &["name", "target", "size", "healthy"])?;
     let name = names.pool(&pool, "name");
     if !["target", "size", "healthy"].into_iter().any(|key| pool.has(key)) {
@@ -140,21 +140,21 @@ fn pool(section: &Section<'_>, names: &Names) -> Option<Claim> {
     }
     let read = |key| if pool.has(key) { range(&pool, key).map(Some) } else { Some(None) };
     let (target, size, healthy) = (read("target"), read("size"), read("healthy"));
-    Some(Claim::Pool { name: name?, target: target?, size: size?, healthy: healthy? })
+    Some(Condition::Pool { name: name?, target: target?, size: size?, healthy: healthy? })
 }
 
-fn instances(section: &Section<'_>, names: &Names) -> Option<Claim> {
+fn instances(section: &Section<'_>, names: &Names) -> Option<Condition> {
     let instances = section.section("instances", &["provider", "pool", "count"])?;
     let provider = names.provider(&instances, "provider");
     let pool = if instances.has("pool") { Some(names.pool(&instances, "pool")?) } else { None };
     if !instances.has("count") {
         instances.missing("count", "{min: 1}");
     }
-    Some(Claim::Instances { count: range(&instances, "count")?, provider: provider?, pool })
+    Some(Condition::Instances { count: range(&instances, "count")?, provider: provider?, pool })
 }
 
-/// Limits by cause, or of the `total`.
-fn gpu_hours_lost(section: &Section<'_>) -> Option<Claim> {
+/// Parses the bounds on lost GPU-hours, per cause or for the `total`.
+fn gpu_hours_lost(section: &Section<'_>) -> Option<Condition> {
     let causes = Cause::ALL.map(|cause| (cause.name(), Some(cause)));
     let causes = causes.into_iter().chain([("total", None)]);
     let lost = section
@@ -165,19 +165,20 @@ fn gpu_hours_lost(section: &Section<'_>) -> Option<Claim> {
     let limits = causes
         .filter(|(key, _)| lost.has(key))
         .map(|(key, cause)| Some((cause, range(&lost, key)?)));
-    limits.collect::<Option<_>>().map(Claim::GpuHoursLost)
+    limits.collect::<Option<_>>().map(Condition::GpuHoursLost)
 }
 
-fn event(section: &Section<'_>) -> Option<Claim> {
+fn event(section: &Section<'_>) -> Option<Condition> {
     let event = section.section("event", &["kind", "subject", "count"])?;
     let kind = event_kind(&event);
     let subject = event.text("subject");
     let at_least_one = Range { min: Some(1.0), max: None };
     let count = if event.has("count") { range(&event, "count")? } else { at_least_one };
-    Some(Claim::Event { kind: kind?, subject, count })
+    Some(Condition::Event { kind: kind?, subject, count })
 }
 
-/// A kind that the journal knows: any other would never be seen, which `count: {max: 0}` would take for success.
+/// Parses an event kind. Unknown kinds are rejected because they never occur, so `count: {max: 0}`
+/// would always pass.
 fn event_kind(event: &Section<'_>) -> Option<String> {
     if !event.has("kind") {
         event.missing("kind", "node-cordoned");
@@ -186,16 +187,17 @@ fn event_kind(event: &Section<'_>) -> Option<String> {
     event.choice("kind", &known)
 }
 
-/// A number, or `{min: A, max: B}` of which one may be missing.
+/// Parses an exact number or `{min: A, max: B}`, where either bound may be omitted.
 fn range(section: &Section<'_>, key: &str) -> Option<Range> {
     let entry = section.entry(key)?;
     if !matches!(entry.node.value, DocumentValue::Map(_)) {
-        let exact = section.number(key, 0.0..=MOST);
+        let exact = section.number(key, 0.0..=MAX_VALUE);
         return exact.map(|exact| Range { min: Some(exact), max: Some(exact) });
     }
     let limits = section.section(key, &["min", "max"])?;
-    let read =
-        |key| if limits.has(key) { limits.number(key, 0.0..=MOST).map(Some) } else { Some(None) };
+    let read = |key| {
+        if limits.has(key) { limits.number(key, 0.0..=MAX_VALUE).map(Some) } else { Some(None) }
+    };
     let (min, max) = (read("min"), read("max"));
     let range = Range { min: min?, max: max? };
     match range {
@@ -204,7 +206,10 @@ fn range(section: &Section<'_>, key: &str) -> Option<Range> {
             None
         }
         Range { min: Some(min), max: Some(max) } if min > max => {
-            section.problem(key, format!("min {min} is above max {max}, so nothing can hold"));
+            section.problem(
+                key,
+                format!("min {min} is above max {max}, so the assertion can never pass"),
+            );
             None
         }
         range => Some(range),

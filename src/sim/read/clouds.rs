@@ -6,10 +6,10 @@ use super::names::Names;
 use crate::scenario::CloudPlan;
 
 const KEYS: [&str; 4] = ["boot_delay", "shutdown_delay", "capacity", "agents_name"];
-/// Machines of one type at most.
-const MOST: u32 = 1_000_000;
+/// Maximum capacity per instance type.
+const MAX_CAPACITY: u32 = 1_000_000;
 
-/// `clouds`: how each provider behaves.
+/// Parses `clouds`, the settings of each simulated provider.
 pub(super) fn read(file: &Section<'_>, names: &Names) -> BTreeMap<String, CloudPlan> {
     let known = names.providers();
     let Some(clouds) = file.section("clouds", &known) else { return BTreeMap::new() };
@@ -35,6 +35,8 @@ fn capacity(cloud: &Section<'_>) -> BTreeMap<String, u32> {
     let Some(capacity) = cloud.free_section("capacity") else { return BTreeMap::new() };
     let entries = capacity.entries();
     entries
-        .filter_map(|entry| Some((entry.key.clone(), capacity.whole(&entry.key, 0..=MOST)?)))
+        .filter_map(|entry| {
+            Some((entry.key.clone(), capacity.whole(&entry.key, 0..=MAX_CAPACITY)?))
+        })
         .collect()
 }

@@ -6,14 +6,14 @@ use navarch_proto::fleet::FleetSpec;
 
 use crate::configuration::Configuration;
 
-/// The configuration under a key: a map that is one, or a path to one.
+/// Parses the fleet configuration under `key`, which is either an inline map or a file path.
 pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Configuration> {
     let entry = section.entry(key)?;
     let read = match &entry.node.value {
         DocumentValue::Map(_) => {
-            let place = (section.key(key), entry.key_span.clone());
+            let location = (section.key(key), entry.key_span.clone());
             let (fleet, policy) =
-                navarch_config::read_block(section.report, place, &entry.node, folder)?;
+                navarch_config::read_block(section.report, location, &entry.node, folder)?;
             let fleet = with_policy(section, key, (fleet, policy.as_deref()))?;
             Some(Configuration { fleet, yaml: Yaml::from(&entry.node) })
         }
@@ -44,19 +44,19 @@ fn with_policy(
     Some(fleet)
 }
 
-/// Whether a simulation can play it.
+/// Returns whether the simulator supports the configuration, and reports each problem.
 fn check(section: &Section<'_>, key: &str, fleet: &FleetSpec) -> bool {
-    let mut playable = true;
+    let mut supported = true;
     for provider in fleet.providers.iter().filter(|provider| provider.r#type != FAKE) {
         let (name, kind) = (&provider.name, &provider.r#type);
         let message =
-            format!("provider {name} is of type `{kind}`; a simulation knows `{FAKE}` alone");
+            format!("provider {name} is of type `{kind}`; a simulation supports only `{FAKE}`");
         section.problem(key, message);
-        playable = false;
+        supported = false;
     }
     if let Err(error) = Policy::compile(&fleet.policy_yaml, 0) {
         section.problem(key, format!("health policy: {error}"));
-        playable = false;
+        supported = false;
     }
-    playable
+    supported
 }

@@ -1,13 +1,14 @@
-//! A scenario file, read with the reader of the configuration file: all mistakes at once, each with its place.
+//! Parses scenario files with the configuration file reader, which reports all errors together,
+//! each with its position.
 //!
-//! | file | reads |
+//! | file | parses |
 //! |---|---|
-//! | `mod` | the file and what it says of the fleet |
-//! | `configuration` | a configuration, written out or named |
-//! | `clouds` | how providers behave |
-//! | `timeline`, `assertions` | the lists of these names |
-//! | `training` | jobs, and how their machines fail |
-//! | `names` | which pools and providers there are |
+//! | `mod` | the top-level keys |
+//! | `configuration` | a fleet configuration, inline or from a file |
+//! | `clouds` | simulated provider settings |
+//! | `timeline`, `assertions` | the `timeline` and `assertions` lists |
+//! | `training` | training jobs and machine failures |
+//! | `names` | references to pools and providers |
 
 mod assertions;
 mod clouds;
@@ -25,11 +26,11 @@ use navarch_config::{ConfigError, DocumentNode, Report, Section, Zero, parse_doc
 use self::names::Names;
 use super::scenario::Scenario;
 
-/// Bytes of a scenario file at most.
+/// Maximum size of a scenario file, in bytes.
 const MAX_FILE: usize = 1024 * 1024;
-/// Longest scenario: a month.
+/// Maximum duration of a scenario: 31 days.
 const LONGEST_MS: u64 = 31 * 24 * 3_600_000;
-/// When scenarios begin unless they say otherwise: a Monday at midnight, UTC.
+/// The default start time of a scenario, which is a Monday at midnight UTC.
 const DEFAULT_START: &str = "2026-03-02T00:00:00Z";
 
 const KEYS: [&str; 14] = [
@@ -49,11 +50,11 @@ const KEYS: [&str; 14] = [
     "assertions",
 ];
 
-/// Reads and checks a scenario file, and the files that it names.
+/// Reads and validates a scenario file and the files that it references.
 ///
 /// # Errors
 ///
-/// [`ConfigError`], with every problem found and its place.
+/// Returns a [`ConfigError`] that lists every problem with its position.
 pub fn load(path: impl AsRef<Path>) -> Result<Scenario, ConfigError> {
     let path = path.as_ref();
     let text = fs::read_to_string(path)
@@ -61,11 +62,12 @@ pub fn load(path: impl AsRef<Path>) -> Result<Scenario, ConfigError> {
     parse(&text, &path.display().to_string())
 }
 
-/// Checks a scenario's text. `file_name` is for messages, and for the files that it names.
+/// Parses and validates a scenario. `file_name` is used in error messages and to resolve relative
+/// paths.
 ///
 /// # Errors
 ///
-/// [`ConfigError::Invalid`], with every problem found and its place.
+/// Returns [`ConfigError::Invalid`], which lists every problem with its position.
 pub fn parse(text: &str, file_name: &str) -> Result<Scenario, ConfigError> {
     let report = Report::new(file_name, text);
     let folder = Path::new(file_name).parent().unwrap_or(Path::new(""));
@@ -93,7 +95,7 @@ fn read_scenario(report: &Report, document: &DocumentNode, folder: &Path) -> Opt
         file.missing("config", "fleet.yaml");
     }
     let config = configuration::read(&file, "config", folder);
-    // Without these nothing else can be checked.
+    // The remaining keys cannot be validated without a duration and a configuration.
     let (duration_ms, mut config) = (duration_ms?, config?);
     let training = training::read(&file, &mut config.fleet);
     let names = Names::of(report, document, &config.fleet, folder);
@@ -120,7 +122,7 @@ fn duration(file: &Section<'_>) -> Option<u64> {
     }
     let duration_ms = file.duration_ms("duration", Zero::Refused)?;
     if duration_ms > LONGEST_MS {
-        file.problem("duration", "longer than 31 days, which is the most");
+        file.problem("duration", "longer than the maximum of 31 days");
         return None;
     }
     Some(duration_ms)

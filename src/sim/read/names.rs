@@ -5,15 +5,15 @@ use navarch_proto::fleet::FleetSpec;
 
 use super::configuration;
 
-/// The pools and providers of all of a scenario's configurations.
+/// The pool and provider names in all of a scenario's configurations.
 pub(super) struct Names {
     pools: BTreeSet<String>,
     providers: BTreeSet<String>,
 }
 
 impl Names {
-    /// Those of the first configuration and of those that the timeline applies. What is wrong with the latter is
-    /// reported when the timeline is read.
+    /// Collects names from the initial configuration and from those that the timeline applies.
+    /// Errors in the later configurations are reported when the timeline is parsed.
     pub(super) fn of(
         report: &Report,
         document: &DocumentNode,
@@ -22,14 +22,14 @@ impl Names {
     ) -> Self {
         let mut names = Self { pools: BTreeSet::new(), providers: BTreeSet::new() };
         names.add(first);
-        let quiet = report.aside();
+        let quiet = report.scratch();
         if let Some(file) = Section::open_free(&quiet, String::new(), (0..0, document))
             && let Some(timeline) = file.entry("timeline")
             && let DocumentValue::List(items) = &timeline.node.value
         {
             for item in items {
-                let place = (item.span.clone(), item);
-                let mark = Section::open_free(&quiet, String::new(), place);
+                let location = (item.span.clone(), item);
+                let mark = Section::open_free(&quiet, String::new(), location);
                 let apply = mark.and_then(|mark| mark.free_section("apply"));
                 if let Some(config) =
                     apply.and_then(|apply| configuration::read(&apply, "config", folder))
@@ -46,17 +46,17 @@ impl Names {
         self.providers.extend(config.providers.iter().map(|one| one.name.clone()));
     }
 
-    /// The pool under a key, which must be given and known.
+    /// Parses a required pool name and checks that the pool exists.
     pub(super) fn pool(&self, section: &Section<'_>, key: &str) -> Option<String> {
         known(section, key, ("pool", &self.pools))
     }
 
-    /// The provider under a key, which must be given and known.
+    /// Parses a required provider name and checks that the provider exists.
     pub(super) fn provider(&self, section: &Section<'_>, key: &str) -> Option<String> {
         known(section, key, ("provider", &self.providers))
     }
 
-    /// All providers.
+    /// Returns all provider names.
     pub(super) fn providers(&self) -> Vec<&str> {
         self.providers.iter().map(String::as_str).collect()
     }

@@ -16,10 +16,10 @@ fn problems(rest: &str) -> Vec<String> {
     }
 }
 
-const HOLDS: &str = "assertions:\n  - lost_nodes: 0\n";
+const ASSERTIONS: &str = "assertions:\n  - lost_nodes: 0\n";
 
-/// What stands in the file beside its configuration, and what is said of it.
-const MISTAKES: &[(&str, &str)] = &[
+/// Invalid scenario fragments, each with the expected error message.
+const INVALID_SCENARIOS: &[(&str, &str)] = &[
     ("", "t.yaml:1:1: assertions: no assertion"),
     (
         "timeline:\n  - lod: {pool: training, to: 5}\n    at: 1s\n",
@@ -42,7 +42,7 @@ const MISTAKES: &[(&str, &str)] = &[
     ("timeline:\n  - {at: 1m, fail: {pool: training, how: xid}}\n", "write for example `xid: 79`"),
     (
         "timeline:\n  - {at: 1m, fail: {pool: training, how: silent, xid: 3}}\n",
-        "says nothing with `how: silent`",
+        "has no effect with `how: silent`",
     ),
     (
         "timeline:\n  - {at: 1m, fail: {pool: training, nodes: 1, percent: 3, how: silent}}\n",
@@ -60,7 +60,7 @@ const MISTAKES: &[(&str, &str)] = &[
     ("clouds:\n  cloud: {capacity: {h100-8x: -2}}\n", "`-2` is out of range"),
     (
         "assertions:\n  - machines_bought: {min: 4, max: 2}\n",
-        "min 4 is above max 2, so nothing can hold",
+        "min 4 is above max 2, so the assertion can never pass",
     ),
     ("assertions:\n  - machines_bought: {}\n", "no limit; add `min` or `max`"),
     ("assertions:\n  - {at: 4m, within: 2m, lost_nodes: 0}\n", "reaches beyond the end"),
@@ -80,25 +80,23 @@ const MISTAKES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Without it a mistake in a scenario would be played as something else, or be told of without its place.
 #[test]
-fn mistakes_are_told_with_place_and_remedy() {
-    for &(rest, expected) in MISTAKES {
+fn invalid_scenarios_are_reported_with_position_and_hint() {
+    for &(rest, expected) in INVALID_SCENARIOS {
         let rest = if rest.contains("assertions") || rest.is_empty() {
             rest.to_owned()
         } else {
-            format!("{rest}{HOLDS}")
+            format!("{rest}{ASSERTIONS}")
         };
         let found = problems(&rest);
         assert!(found.iter().any(|one| one.contains(expected)), "{rest}\n{found:#?}");
         assert!(found.iter().all(|one| one.starts_with("t.yaml:")), "{found:#?}");
     }
-    assert_eq!(problems(HOLDS), [""; 0]);
+    assert_eq!(problems(ASSERTIONS), [""; 0]);
 }
 
-/// Without it the mistakes of an inline configuration would point nowhere, or a real provider be simulated.
 #[test]
-fn the_configuration_is_checked_in_place() {
+fn inline_config_is_validated_and_real_providers_are_rejected() {
     let text = "name: t\nduration: 1m\nconfig:\n  pools:\n    a: {min_node: 1}\nassertions: [{lost_nodes: 0}]\n";
     let error = parse(text, "t.yaml").unwrap_err().to_string();
     assert!(
@@ -108,7 +106,7 @@ fn the_configuration_is_checked_in_place() {
         "{error}"
     );
     let real = CONFIG.replace("{type: fake}", "{type: http, url: \"http://127.0.0.1:1\"}");
-    let text = format!("name: t\nduration: 1m\n{real}{HOLDS}");
+    let text = format!("name: t\nduration: 1m\n{real}{ASSERTIONS}");
     let error = parse(&text, "t.yaml").unwrap_err().to_string();
     assert!(error.contains("provider cloud is of type `http`"), "{error}");
     let error = parse("nme: t\n", "t.yaml").unwrap_err().to_string();
@@ -119,9 +117,8 @@ fn the_configuration_is_checked_in_place() {
     }
 }
 
-/// Without it a step of a pool that only a later configuration has would be refused.
 #[test]
-fn pools_of_later_configurations_are_known() {
+fn steps_can_reference_pools_from_later_configurations() {
     let rest = "\
 timeline:
   - at: 1m

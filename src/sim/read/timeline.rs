@@ -6,8 +6,8 @@ use navarch_provider::fake::CloudFault;
 
 use super::{configuration, names::Names};
 use crate::{
-    scenario::Mark,
-    step::{Choice, Count, Drought, Failure, Load, Queue, Step},
+    scenario::TimedStep,
+    step::{CapacityOutage, Choice, Count, Failure, Load, Queue, Step},
 };
 
 const KEYS: [&str; 18] = [
@@ -32,34 +32,34 @@ const KEYS: [&str; 18] = [
 ];
 const FAILURES: [&str; 4] = ["silent", "vanish", "xid", "check"];
 
-/// Nodes of a pool at most.
-const MOST: u32 = 1_000_000;
-/// How long reported figures hold, unless the scenario says otherwise, and at most.
-const REPORT_HOLDS_MS: u64 = 300_000;
-const LONGEST_REPORT_MS: u64 = 3_600_000;
-/// How long a drain may take unless the scenario says otherwise: one hour.
+/// Upper limit for node and job counts in a step.
+const MAX_COUNT: u32 = 1_000_000;
+/// Default and maximum TTL of reported queue metrics.
+const DEFAULT_TTL_MS: u64 = 300_000;
+const MAX_TTL_MS: u64 = 3_600_000;
+/// Default drain deadline: one hour.
 const DRAIN_DEADLINE_MS: u64 = 3_600_000;
-/// How long a target set by hand holds unless the scenario says otherwise: one hour.
+/// Default hold time for a manually set target: one hour.
 const HOLD_MS: u64 = 3_600_000;
 
-/// `timeline`: what happens, the earliest first.
+/// Parses the `timeline` list and sorts it by time.
 pub(super) fn read(
     file: &Section<'_>,
     names: &Names,
     (duration_ms, folder): (u64, &Path),
-) -> Vec<Mark> {
+) -> Vec<TimedStep> {
     let marks = file.sections("timeline", &KEYS);
     let read = |mark: &Section<'_>| {
         let at_ms = time(mark, "at", duration_ms);
         let step = step(mark, names, folder);
-        Some(Mark { at_ms: at_ms?, step: step? })
+        Some(TimedStep { at_ms: at_ms?, step: step? })
     };
     let mut timeline: Vec<_> = marks.iter().filter_map(read).collect();
     timeline.sort_by_key(|mark| mark.at_ms);
     timeline
 }
 
-/// A time within the scenario that must be given.
+/// Parses a required time, which must be within the scenario's duration.
 pub(super) fn time(section: &Section<'_>, key: &str, duration_ms: u64) -> Option<u64> {
     if !section.has(key) {
         section.missing(key, "30s");
@@ -77,7 +77,7 @@ fn step(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
     let steps = KEYS[1..].iter().copied().filter(|key| mark.has(key));
     let steps: Vec<&str> = steps.collect();
     let &[key] = steps.as_slice() else {
-        // A step that is not known has been reported by its name.
+        // An unknown key has already been reported, so a second error is not needed.
         if mark.entries().all(|entry| KEYS.contains(&entry.key.as_str())) {
             let expected = KEYS[1..].join(", ");
             let message =
@@ -91,9 +91,9 @@ fn step(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
         "queue" => queue(mark, names),
         "fail" => fail(mark, names),
         "revive" => Some(Step::Revive(choice(mark, "revive", names)?)),
-        "capacity_outage" | "drought" => Some(Step::Drought(drought(mark, key, names)?)),
+        "capacity_outage" | "drought" => Some(Step::CapacityOutage(outage(mark, key, names)?)),
         "capacity_outage_ends" | "drought_ends" => {
-            Some(Step::DroughtEnds(drought(mark, key, names)?))
+            Some(Step::CapacityOutageEnds(outage(mark, key, names)?))
         }
         "cloud_fault" => cloud_fault(mark, names),
         "cloud_fault_ends" => {
@@ -134,13 +134,17 @@ fn load(mark: &Section<'_>, names: &Names) -> Option<Step> {
 fn queue(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let queue = mark.section("queue", &["pool", "depth", "pending", "ttl"])?;
     let pool = names.pool(&queue, "pool");
-    let (depth, pending) = (queue.whole("depth", 0..=MOST), queue.whole("pending", 0..=MOST));
+    let (depth, pending) =
+        (queue.whole("depth", 0..=MAX_COUNT), queue.whole("pending", 0..=MAX_COUNT));
     if !queue.has("depth") && !queue.has("pending") {
         queue.missing("depth", "40");
     }
-    let ttl_ms = queue.duration_ms("ttl", Zero::Refused).unwrap_or(REPORT_HOLDS_MS);
-    if ttl_ms > LONGEST_REPORT_MS {
-        queue.problem("ttl", "a report holds for one hour at most; report again later");
+    let ttl_ms = queue.duration_ms("ttl", Zero::Refused).unwrap_or(DEFAULT_TTL_MS);
+    if ttl_ms > MAX_TTL_MS {
+        queue.problem(
+            "ttl",
+            "the maximum TTL is one hour; add another `queue` step to report again later",
+        );
         return None;
     }
     Some(Step::Queue(Queue { pool: pool?, depth, pending, ttl_ms }))
@@ -156,7 +160,7 @@ fn fail(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let how = fail.choice("how", &FAILURES)?;
     for (key, of) in [("xid", "xid"), ("mended_by", "xid"), ("check", "check")] {
         if fail.has(key) && of != how {
-            fail.problem(key, format!("says nothing with `how: {how}`; leave it out"));
+            fail.problem(key, format!("has no effect with `how: {how}`; leave it out"));
         }
     }
     let failure = match how.as_str() {
@@ -166,9 +170,9 @@ fn fail(mark: &Section<'_>, names: &Names) -> Option<Step> {
             if !fail.has("xid") {
                 fail.missing("xid", "79");
             }
-            let mended_by = fail.choice("mended_by", &RepairAction::ALL.map(RepairAction::name));
-            let mended_by = mended_by.as_deref().and_then(RepairAction::named);
-            Failure::Xid(fail.whole("xid", 0..=100_000)?, mended_by)
+            let fixed_by = fail.choice("mended_by", &RepairAction::ALL.map(RepairAction::name));
+            let fixed_by = fixed_by.as_deref().and_then(RepairAction::named);
+            Failure::Xid(fail.whole("xid", 0..=100_000)?, fixed_by)
         }
         _ => Failure::Check(fail.required_text("check", "gpu")?),
     };
@@ -188,16 +192,16 @@ fn scale(mark: &Section<'_>, names: &Names) -> Option<Step> {
     if !scale.has("nodes") {
         scale.missing("nodes", "4");
     }
-    let nodes = scale.whole("nodes", 0..=MOST);
+    let nodes = scale.whole("nodes", 0..=MAX_COUNT);
     let hold_ms = scale.duration_ms("hold", Zero::Allowed).unwrap_or(HOLD_MS);
     Some(Step::Scale { pool: pool?, nodes: nodes?, hold_ms })
 }
 
-fn drought(mark: &Section<'_>, key: &str, names: &Names) -> Option<Drought> {
-    let drought = mark.section(key, &["provider", "instance_type"])?;
-    let provider = names.provider(&drought, "provider");
-    let instance_type = drought.text("instance_type");
-    Some(Drought { provider: provider?, instance_type })
+fn outage(mark: &Section<'_>, key: &str, names: &Names) -> Option<CapacityOutage> {
+    let outage = mark.section(key, &["provider", "instance_type"])?;
+    let provider = names.provider(&outage, "provider");
+    let instance_type = outage.text("instance_type");
+    Some(CapacityOutage { provider: provider?, instance_type })
 }
 
 fn cloud_fault(mark: &Section<'_>, names: &Names) -> Option<Step> {
@@ -215,10 +219,10 @@ fn choice(mark: &Section<'_>, key: &str, names: &Names) -> Option<Choice> {
     read_choice(&mark.section(key, &["pool", "nodes", "percent"])?, names)
 }
 
-/// `pool`, with `nodes` or `percent` or neither, which is all.
+/// Parses a node selection: `pool`, and optionally `nodes` or `percent`. The default is all nodes.
 fn read_choice(section: &Section<'_>, names: &Names) -> Option<Choice> {
     let pool = names.pool(section, "pool");
-    let nodes = section.whole("nodes", 1..=MOST);
+    let nodes = section.whole("nodes", 1..=MAX_COUNT);
     let percent = section.number("percent", 0.1..=100.0);
     let count = match (section.has("nodes"), section.has("percent")) {
         (true, true) => {

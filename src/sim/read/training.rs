@@ -6,10 +6,11 @@ use crate::training::plan::{FailureKind, JobPlan, Symptom, TrainingPlan};
 
 const HOUR_MS: u64 = 3_600_000;
 const MAX_MACHINES: u32 = 100_000;
-/// Failures per 1,000 node-days at most: each machine fails daily.
+/// Maximum failure rate per 1,000 node-days. At this rate, every machine fails once a day.
 const MAX_RATE: f64 = 1_000.0;
 
-/// `jobs`, `failures`, `reservation`, `spares` and `skip_idle_time`. `spares` changes the pool of the jobs.
+/// Parses `jobs`, `failures`, `reservation`, `spares` and `skip_idle_time`. `spares` overrides the
+/// spare count of the jobs' pool in `fleet`.
 pub(super) fn read(file: &Section<'_>, fleet: &mut FleetSpec) -> Option<TrainingPlan> {
     let jobs = file
         .sections("jobs", &["pool", "count", "machines", "checkpoint_interval", "restart_time"]);
@@ -86,7 +87,7 @@ fn read_jobs(sections: &[Section<'_>], pool: &PoolSpec) -> Option<Vec<JobPlan>> 
     Some(jobs)
 }
 
-/// One number, or a list.
+/// Parses the failure rates, which are a single number or a list.
 fn rates(failures: &Section<'_>) -> Vec<f64> {
     const KEY: &str = "per_1000_node_days";
     match failures.entry(KEY).map(|entry| &entry.node.value) {
@@ -135,11 +136,11 @@ fn kind(section: &Section<'_>) -> Option<FailureKind> {
         _ => Symptom::JobCrash,
     };
     let repairs = [RepairAction::ResetGpu, RepairAction::Reboot, RepairAction::RepairHost];
-    let mended_by = section.choice("mended_by", &repairs.map(RepairAction::name));
+    let fixed_by = section.choice("mended_by", &repairs.map(RepairAction::name));
     Some(FailureKind {
         weight: section.whole("weight", 1..=1_000_000).unwrap_or(1),
         symptom,
-        mended_by: mended_by
+        fixed_by: fixed_by
             .as_deref()
             .and_then(RepairAction::named)
             .unwrap_or(RepairAction::ResetGpu),

@@ -3,39 +3,40 @@ use std::fmt::Write as _;
 use navarch_config::format_millis;
 
 use super::escape::Escaped;
-use crate::run::Done;
+use crate::run::ExecutedStep;
 
-/// Of the whole picture, in its own units.
+/// Chart size, in SVG user units.
 const WIDTH: f64 = 860.0;
 const HEIGHT: f64 = 220.0;
-/// Around the plot.
+/// Margins around the plot area.
 const LEFT: f64 = 46.0;
 const RIGHT: f64 = 10.0;
 const TOP: f64 = 12.0;
 const BOTTOM: f64 = 24.0;
-/// Colours that people who see few of them can tell apart.
-const COLOURS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#1b1f24"];
+/// A colorblind-safe palette.
+const COLORS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#1b1f24"];
 
-/// Lines over time.
+/// A time series chart.
 pub(super) struct Chart<'a> {
     pub(super) title: &'a str,
     pub(super) lines: Vec<Curve<'a>>,
-    /// When the scenario ends, in milliseconds after its start.
+    /// End of the time axis, in milliseconds since the scenario started.
     pub(super) end_ms: u64,
-    /// The highest value that must be shown; more where a line goes higher.
+    /// Minimum upper limit of the value axis. The axis grows to fit larger values.
     pub(super) at_least: f64,
-    /// What happened meanwhile.
-    pub(super) marks: &'a [Done],
+    /// Timeline steps, drawn as vertical markers.
+    pub(super) marks: &'a [ExecutedStep],
 }
 
-/// One line: values at milliseconds after the start, with gaps where there is none.
+/// One data series. Each point is a time in milliseconds since the scenario started, and a value or
+/// a gap.
 pub(super) struct Curve<'a> {
     pub(super) name: &'a str,
     pub(super) points: Vec<(u64, Option<f64>)>,
 }
 
 impl Chart<'_> {
-    /// The picture, with its title and a legend.
+    /// Renders the chart as HTML, with a title and a legend.
     pub(super) fn render(&self) -> String {
         let values = self.lines.iter().flat_map(|line| &line.points);
         let top = values.filter_map(|(_, value)| *value).fold(self.at_least, f64::max) * 1.05;
@@ -58,19 +59,19 @@ impl Chart<'_> {
                 Escaped(&mark.step)
             );
         }
-        for (line, colour) in self.lines.iter().zip(COLOURS.iter().cycle()) {
+        for (line, color) in self.lines.iter().zip(COLORS.iter().cycle()) {
             let path = scale.path(&line.points);
-            let _ = write!(svg, "<path class=\"line\" stroke=\"{colour}\" d=\"{path}\"/>");
+            let _ = write!(svg, "<path class=\"line\" stroke=\"{color}\" d=\"{path}\"/>");
         }
         svg.push_str("</svg></figure>");
         svg
     }
 
     fn legend(&self) -> String {
-        let entries = self.lines.iter().zip(COLOURS.iter().cycle());
-        entries.fold(String::new(), |mut legend, (line, colour)| {
+        let entries = self.lines.iter().zip(COLORS.iter().cycle());
+        entries.fold(String::new(), |mut legend, (line, color)| {
             let name = Escaped(line.name);
-            let _ = write!(legend, " <span style=\"color:{colour}\">\u{25a0} {name}</span>");
+            let _ = write!(legend, " <span style=\"color:{color}\">\u{25a0} {name}</span>");
             legend
         })
     }
@@ -105,7 +106,7 @@ impl Scale {
             );
         }
         for part in 0..=6_u64 {
-            // Whole seconds read better than what a sixth happens to be.
+            // Axis labels are rounded down to whole seconds for readability.
             let at_ms = self.end_ms * part / 6 / 1_000 * 1_000;
             let _ = write!(
                 svg,
@@ -117,7 +118,7 @@ impl Scale {
         }
     }
 
-    /// Steps, since between two looks nothing is known.
+    /// Builds the SVG path as a step function, because values between samples are unknown.
     fn path(&self, points: &[(u64, Option<f64>)]) -> String {
         let mut path = String::new();
         let mut before: Option<f64> = None;
@@ -143,9 +144,8 @@ impl Scale {
 mod tests {
     use super::*;
 
-    /// Without it a gap would be drawn as a value, or a value outside the picture.
     #[test]
-    fn lines_are_steps_within_the_picture_with_gaps() {
+    fn chart_path_is_a_step_function_with_gaps_for_missing_values() {
         let scale = Scale { end_ms: 1_000, top: 10.0 };
         let points = [(0, Some(0.0)), (500, Some(10.0)), (600, None), (1_000, Some(10.0))];
         assert_eq!(scale.path(&points), "M46.0 196.0H448.0V12.0M850.0 12.0");

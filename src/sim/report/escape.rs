@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// A text as it may stand in HTML, between tags and in quoted attributes.
+/// Escapes a string for HTML text and quoted attributes when displayed.
 pub(super) struct Escaped<'a>(pub(super) &'a str);
 
 impl fmt::Display for Escaped<'_> {
@@ -23,9 +23,8 @@ impl fmt::Display for Escaped<'_> {
 mod tests {
     use super::*;
 
-    /// Without it a scenario's name could bring a script along.
     #[test]
-    fn nothing_from_a_file_is_markup() {
+    fn html_special_characters_are_escaped() {
         let text = Escaped("<script a=\"b\" c='d'>&").to_string();
         assert_eq!(text, "&lt;script a=&quot;b&quot; c=&#39;d&#39;&gt;&amp;");
     }

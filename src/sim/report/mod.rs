@@ -1,10 +1,10 @@
-//! A run as files: `report.json` for programs, `report.html` for people.
+//! Writes the results of a run as `report.json` and `report.html`.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `page` | the page: one file, nothing from elsewhere, no script |
-//! | `chart` | lines over time as SVG |
-//! | `escape` | texts as HTML may hold them |
+//! | `page` | the self-contained HTML report, without scripts |
+//! | `chart` | time series charts as SVG |
+//! | `escape` | HTML escaping |
 
 mod chart;
 mod escape;
@@ -20,16 +20,17 @@ use super::{
     run::{FullRun, Run},
 };
 
-/// Writes `report.json` and `report.html` into a folder, which is made where there is none. Answers the page's path.
+/// Writes `report.json` and `report.html` to a directory, creating it if needed. Returns the path
+/// of the HTML file.
 ///
 /// # Errors
 ///
-/// [`SimError::Write`].
+/// Returns [`SimError::Write`] if the directory or a file cannot be written.
 pub fn write(run: &Run, folder: &Path) -> Result<PathBuf, SimError> {
     write_full(&run.clone().into(), folder)
 }
 
-/// The same, with all figures.
+/// Like `write`, but includes the cost accounting and job metrics.
 pub fn write_full(run: &FullRun, folder: &Path) -> Result<PathBuf, SimError> {
     let failed = |path: &Path| {
         let path = path.to_owned();

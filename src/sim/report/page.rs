@@ -22,7 +22,7 @@ svg{width:100%;height:auto}svg text{font-size:11px;fill:#57606a}
 .grid{stroke:#eaeef2}.mark{stroke:#8c959f;stroke-dasharray:3 3}.line{fill:none;stroke-width:1.8}
 code{font-size:12px;word-break:break-all}";
 
-/// The page about a run.
+/// Renders the HTML report of a run.
 pub(super) fn render(full: &FullRun) -> String {
     let run = &full.run;
     let mut page = String::new();
@@ -53,8 +53,8 @@ fn summary(run: &Run, page: &mut String) {
     let (class, word) = if run.passed { ("pass", "passed") } else { ("fail", "failed") };
     let _ = write!(
         page,
-        "<p><span class=\"{class}\">{word}</span>: {} of {} assertions held. {} mode, seed {}, {} long; {} machines \
-         bought for {:.2} dollars; {} events.",
+        "<p><span class=\"{class}\">{word}</span>: {} of {} assertions held. {} mode, seed {}, \
+         {} long; {} machines launched for {:.2} dollars; {} events.",
         run.assertions.len() - failed,
         run.assertions.len(),
         run.mode,
@@ -65,14 +65,14 @@ fn summary(run: &Run, page: &mut String) {
         run.events
     );
     if let Some(hash) = &run.journal_hash {
-        let _ = write!(page, " Journal <code>{hash}</code>");
+        let _ = write!(page, " Event log hash <code>{hash}</code>");
     }
     page.push_str("</p>");
 }
 
 fn assertions(run: &Run, page: &mut String) {
     page.push_str(
-        "<h2>Assertions</h2><table><tr><th>Result<th>Assertion<th>What must hold<th>When<th>Evidence</tr>",
+        "<h2>Assertions</h2><table><tr><th>Result<th>Assertion<th>Condition<th>When<th>Evidence</tr>",
     );
     for one in &run.assertions {
         let (class, word) = if one.passed { ("pass", "pass") } else { ("fail", "FAIL") };
@@ -107,9 +107,9 @@ fn charts(run: &Run, page: &mut String) {
     let lines = pools.iter().map(|pool| {
         curve(run, pool, |sample| sample.pools.get(*pool).and_then(|one| one.utilization))
     });
-    page.push_str(&chart("GPU utilisation, percent", 100.0, lines.collect()));
-    let bought = curve(run, "bought so far", |sample| Some(f64::from(sample.machines_bought)));
-    page.push_str(&chart("Machines bought", 1.0, vec![bought]));
+    page.push_str(&chart("GPU utilization, percent", 100.0, lines.collect()));
+    let launched = curve(run, "launched so far", |sample| Some(f64::from(sample.machines_bought)));
+    page.push_str(&chart("Machines launched", 1.0, vec![launched]));
     let spent = curve(run, "spent so far", |sample| Some(sample.dollars_spent));
     page.push_str(&chart("Dollars", 1.0, vec![spent]));
 }
@@ -155,8 +155,9 @@ fn timeline(run: &Run, page: &mut String) {
 fn journal(run: &Run, page: &mut String) {
     let _ = write!(
         page,
-        "<h2>Journal</h2><p>Without what happens to every machine; {} lines from the middle are left out.</p>\
-         <table><tr><th>Time<th>Event<th>Subject<th>By<th>Why, and what changed</tr>",
+        "<h2>Event log</h2><p>Routine events of each machine are not shown. {} more events from \
+         the middle of the run are \
+         omitted.</p><table><tr><th>Time<th>Event<th>Subject<th>Actor<th>Reason and changes</tr>",
         run.journal_left_out
     );
     for line in &run.journal {

@@ -5,18 +5,20 @@ use navarch_provider::timestamp::millis;
 
 use super::plan::{FailureKind, TrainingPlan};
 
-/// A failure that will happen.
+/// A randomly generated failure, scheduled for later in the run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct DrawnFailure {
-    /// Milliseconds after the start; whole seconds.
+    /// Failure time in milliseconds since the scenario started. Always a whole number of seconds.
     pub(super) at_ms: u64,
-    /// A place in a job, counted through all jobs; beyond those, a machine without a job.
+    /// Index of the failing machine slot, numbered across all jobs. Higher indexes refer to
+    /// machines without a job.
     pub(super) slot: usize,
     pub(super) kind: FailureKind,
 }
 
-/// The failures of `slots` machines, the earliest first. Each slot is a Poisson process, and slots are drawn in their order. So
-/// the jobs meet the same failures whichever machines they have, and however many spares come after them.
+/// Generates the failures of `slots` machines, sorted by time. Each slot is a Poisson process, and
+/// slots are generated in order. Jobs therefore get the same failures regardless of which machines
+/// they use and how many spares there are.
 pub(super) fn draw(
     plan: &TrainingPlan,
     slots: usize,
@@ -53,9 +55,9 @@ fn kind(kinds: &[FailureKind], rng: &SharedRng) -> Option<FailureKind> {
 mod tests {
     use super::*;
 
-    /// Without it a comparison would play other failures for each strategy, or another rate than it names.
+    /// `--compare` is fair only if every strategy gets the same failures.
     #[test]
-    fn failures_have_their_rate_and_do_not_depend_on_spares() {
+    fn failures_match_configured_rate_and_do_not_depend_on_spares() {
         let text = include_str!("../../../deploy/scenarios/a-month.yaml");
         let plan = crate::parse(text, "a-month").unwrap().training.unwrap();
         let of = |slots| draw(&plan, slots, 1_000 * 86_400_000, &SharedRng::seeded(1));

@@ -7,29 +7,31 @@ use navarch_fleet::RepairAction;
 
 use super::plan::TrainingPlan;
 
-/// How long a reset of GPUs takes.
+/// Duration of a GPU reset.
 const RESET_MS: u64 = 60_000;
-/// From the report of a faulty host until its machine stops. Source: "Report faulty host", Google's AI Hypercomputer: 10 to 12 min.
+/// Time from reporting a faulty host until its machine stops. Source: "Report faulty host" in
+/// Google's AI Hypercomputer documentation, which gives 10 to 12 minutes.
 const REPORT_MS: u64 = 720_000;
 
-/// The hosts behind a pool's machines. The clouds and the workload share it.
+/// The hardware model of a pool, shared by the simulated clouds and the workload.
 #[derive(Clone)]
 pub(crate) struct SharedHardware(Arc<Mutex<Hardware>>);
 
-/// Times are milliseconds since the Unix epoch.
+/// The physical hosts of a pool's machines, with their faults and repairs. Times are milliseconds
+/// since the Unix epoch.
 #[derive(Default)]
 pub(crate) struct Hardware {
     reservation: Option<u32>,
     host_repair_ms: u64,
-    /// How long each rented machine takes to boot.
+    /// Boot duration of each allocated machine.
     machines: BTreeMap<String, u64>,
-    /// The least repair that helps each failed machine.
+    /// The least disruptive repair that fixes each failed machine.
     faults: BTreeMap<String, RepairAction>,
-    /// Repairs under way, and when each ends.
+    /// Repairs in progress, with their end times.
     repairs: BTreeMap<String, (RepairAction, u64)>,
-    /// When each broken host without a machine is back in the reservation.
+    /// The times at which broken, unallocated hosts return to the reservation.
     hosts_back_ms: Vec<u64>,
-    /// When new machines have booted.
+    /// The times at which new machines finish booting.
     boots_ms: Vec<u64>,
 }
 
@@ -50,13 +52,13 @@ impl Hardware {
             .is_none_or(|hosts| self.machines.len() + self.hosts_back_ms.len() < hosts as usize)
     }
 
-    pub(crate) fn rent(&mut self, machine: &str, boot_ms: u64, now_ms: u64) {
+    pub(crate) fn allocate(&mut self, machine: &str, boot_ms: u64, now_ms: u64) {
         self.machines.insert(machine.to_owned(), boot_ms);
         self.boots_ms.push(now_ms + boot_ms);
     }
 
-    /// A host whose hardware is broken is not rented out again before it is mended.
-    pub(crate) fn give_back(&mut self, machine: &str, now_ms: u64) {
+    /// Releases a machine's host. A host with broken hardware is unavailable until it is repaired.
+    pub(crate) fn release(&mut self, machine: &str, now_ms: u64) {
         self.machines.remove(machine);
         self.repairs.remove(machine);
         if self.faults.remove(machine) >= Some(RepairAction::RepairHost) {
@@ -64,7 +66,7 @@ impl Hardware {
         }
     }
 
-    /// Begins a repair, unless one is under way.
+    /// Starts a repair, unless one is already in progress for the machine.
     pub(crate) fn begin(&mut self, machine: &str, action: RepairAction, now_ms: u64) {
         let Some(&boot_ms) =
             self.machines.get(machine).filter(|_| !self.repairs.contains_key(machine))
@@ -84,11 +86,11 @@ impl Hardware {
         self.repairs.insert(machine.to_owned(), (action, now_ms + takes_ms));
     }
 
-    pub(super) fn fail(&mut self, machine: &str, mended_by: RepairAction) {
-        self.faults.insert(machine.to_owned(), mended_by);
+    pub(super) fn fail(&mut self, machine: &str, fixed_by: RepairAction) {
+        self.faults.insert(machine.to_owned(), fixed_by);
     }
 
-    pub(super) fn mend(&mut self, machine: &str) {
+    pub(super) fn clear_fault(&mut self, machine: &str) {
         self.faults.remove(machine);
     }
 
@@ -104,7 +106,8 @@ impl Hardware {
         self.repairs.get(machine).map(|(action, _)| *action)
     }
 
-    /// Ends what is due. Returns the repairs that ended, by machine.
+    /// Completes everything that is due at `now_ms`. Returns each finished repair with its machine
+    /// ID.
     pub(super) fn finish(&mut self, now_ms: u64) -> Vec<(String, RepairAction)> {
         self.hosts_back_ms.retain(|at_ms| *at_ms > now_ms);
         self.boots_ms.retain(|at_ms| *at_ms > now_ms);
@@ -112,7 +115,7 @@ impl Hardware {
         let ended: Vec<_> = ended.map(|(machine, (action, _))| (machine, action)).collect();
         for (machine, action) in &ended {
             if self.faults.get(machine).is_some_and(|least| least <= action) {
-                self.mend(machine);
+                self.clear_fault(machine);
             }
         }
         ended

@@ -8,27 +8,28 @@ use super::{
     plan::JobPlan,
 };
 
-/// A scheduler whose jobs need all their machines. It knows of nodes only what the control plane says, and fills the oldest
-/// vacancy first. Times are milliseconds since the Unix epoch.
+/// A gang scheduler: a job runs only when it has all of its machines. The scheduler sees only the
+/// node state that the control plane reports, and fills the oldest vacancy first. Times are
+/// milliseconds since the Unix epoch.
 pub(super) struct Jobs {
     jobs: Vec<Job>,
     slots: Vec<Slot>,
-    /// Slots whose node failed or is gone, the oldest first.
+    /// Slots whose node has failed or is gone, oldest first.
     vacancies: Vec<Vacancy>,
-    /// Since when each node was a spare, at the last change of the fleet.
+    /// The time at which each spare became a spare, as of the last fleet change.
     spares: BTreeMap<String, u64>,
-    /// Up to when losses are counted.
+    /// The time up to which losses have been counted.
     counted_ms: u64,
     pub(super) losses: Losses,
 }
 
 struct Job {
     plan: JobPlan,
-    /// 0: it has not begun.
+    /// Number of GPUs in the job, or 0 if it has not started.
     gpus: u64,
-    /// From when on it computes; none: it lacks a machine.
+    /// The time at which the job starts or resumes computing. `None` while it is missing a machine.
     runs_from_ms: Option<u64>,
-    /// Why it lacks one.
+    /// The reason that the job is missing a machine.
     waits_for: Cause,
 }
 
@@ -41,7 +42,7 @@ struct Slot {
 struct Vacancy {
     slot: usize,
     since_ms: u64,
-    /// The node that had the slot.
+    /// The node that last occupied the slot.
     node: String,
 }
 
@@ -70,7 +71,7 @@ impl Jobs {
         }
     }
 
-    /// The nodes that jobs have.
+    /// Returns the IDs of the nodes that are assigned to jobs.
     pub(super) fn nodes(&self) -> BTreeSet<&str> {
         self.slots.iter().filter_map(|slot| slot.node.as_deref()).collect()
     }
@@ -79,7 +80,8 @@ impl Jobs {
         self.slots.len()
     }
 
-    /// Counts the time since the last call by what each job did then, and `spare_gpus` as waiting.
+    /// Accounts for the GPU time since the previous call, based on each job's state. `spare_gpus`
+    /// GPUs count as idle spares.
     pub(super) fn count_until(&mut self, now_ms: u64, spare_gpus: u64) {
         let from_ms = std::mem::replace(&mut self.counted_ms, now_ms);
         self.losses.gpu_hours_of_spares += hours(spare_gpus * (now_ms - from_ms));
@@ -92,8 +94,8 @@ impl Jobs {
         }
     }
 
-    /// Stops the job of a slot. If a machine breaks, returns its node: that of the slot, or another of the job if the slot is
-    /// vacant.
+    /// Stops the job that owns `slot`. If `breaks_machine` is set, returns the broken node: the
+    /// slot's node, or another node of the job if the slot is vacant.
     pub(super) fn fail(&mut self, slot: usize, breaks_machine: bool) -> Option<String> {
         let job =
             self.slots.get(slot).map(|slot| slot.job).filter(|job| self.jobs[*job].gpus > 0)?;
@@ -107,10 +109,10 @@ impl Jobs {
         Some(node)
     }
 
-    /// Takes jobs off the nodes that are out of service, and fills vacancies with active nodes.
+    /// Removes jobs from nodes that are out of service, and fills vacancies with active nodes.
     pub(super) fn schedule(&mut self, (fleet, pool): (&FleetState, &str), hardware: &Hardware) {
         let out: BTreeSet<&str> = fleet
-            .nodes_wanting_attention()
+            .inactive_nodes()
             .filter(|node| is_out(node))
             .map(|node| node.id.as_str())
             .collect();
@@ -121,7 +123,8 @@ impl Jobs {
                 self.vacancies.push(Vacancy { slot, since_ms: self.counted_ms, node });
             }
         }
-        // A person mended the machine before the control plane noticed anything.
+        // A vacancy closes if its machine was repaired manually before the control plane detected
+        // the failure.
         self.vacancies
             .retain(|one| self.slots[one.slot].node.is_none() || hardware.is_faulty(&one.node));
         if !self.vacancies.is_empty() {
@@ -153,7 +156,8 @@ impl Jobs {
         });
     }
 
-    /// Starts the jobs that have all their machines. For the others, `cause` says what became of the node that they lack.
+    /// Starts the jobs that have all their machines. For the other jobs, `cause` maps the missing
+    /// node to the reason for the wait.
     pub(super) fn start(&mut self, fleet: &FleetState, cause: impl Fn(&str) -> Cause) {
         for (index, job) in
             self.jobs.iter_mut().enumerate().filter(|(_, job)| job.runs_from_ms.is_none())
@@ -193,7 +197,7 @@ impl Jobs {
     }
 }
 
-/// A job stays on a node that is only cordoned.
+/// Returns whether jobs must leave an inactive node. Jobs stay on a node that is only cordoned.
 fn is_out(node: &Node) -> bool {
     node.health.latched || node.is_lost() || node.administrative != SchedulingState::Cordoned
 }

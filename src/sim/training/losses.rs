@@ -2,18 +2,18 @@ use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 
-/// Why the GPUs of a job do nothing of use.
+/// The reason that a job's GPUs are doing no useful work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// The control plane does not know of the failure yet.
+    /// The control plane has not detected the failure yet.
     Detection,
-    /// It knows, and no repair or purchase has begun.
+    /// The failure is detected, but no repair or replacement has started.
     Decision,
     PurchaseOrRepair,
     Boot,
-    /// The job has all its machines again, and loads its checkpoint.
+    /// The job has all its machines again and is loading its checkpoint.
     Restart,
-    /// The work since the last checkpoint is done again.
+    /// The job is redoing the work since its last checkpoint.
     Checkpoint,
 }
 
@@ -40,7 +40,7 @@ impl Cause {
     }
 }
 
-/// GPU time by cause. Serialized as GPU-hours, with their `total`.
+/// Lost GPU time by cause. Serialized as GPU-hours, with an additional `total`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct GpuHoursLost([u64; Cause::ALL.len()]);
 
@@ -49,7 +49,7 @@ impl GpuHoursLost {
         self.0[cause as usize] += gpu_ms;
     }
 
-    /// GPU-hours of one cause, or of all.
+    /// Returns the GPU-hours lost to one cause, or the total for `None`.
     pub fn of(&self, cause: Option<Cause>) -> f64 {
         hours(cause.map_or_else(|| self.0.iter().sum(), |cause| self.0[cause as usize]))
     }
@@ -62,17 +62,18 @@ impl Serialize for GpuHoursLost {
     }
 }
 
-/// What failures have cost the jobs so far.
+/// The cumulative cost of failures to the training jobs.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Losses {
-    /// Failures that hit a job.
+    /// Number of failures that hit a job.
     pub failures: u32,
     pub gpu_hours_lost: GpuHoursLost,
-    /// What the jobs could have used since they began.
+    /// Total GPU-hours allocated to the jobs since they started.
     pub gpu_hours_of_jobs: f64,
-    /// What ready spares have waited.
+    /// GPU-hours that ready spares spent idle.
     pub gpu_hours_of_spares: f64,
-    /// The longest time from a failure until a spare had its place, of spares that were ready when it happened.
+    /// The longest time from a failure until a spare filled the slot. Only spares that were ready
+    /// at the time of the failure count.
     pub(crate) longest_spare_delay_ms: u64,
 }
 

@@ -1,14 +1,15 @@
-//! Training jobs on a pool whose machines fail at a steady rate, and the GPU-hours that they lose.
+//! Simulates training jobs on a pool whose machines fail at a constant rate, and measures the lost
+//! GPU-hours.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `plan` | what a scenario says of jobs, failures and the reservation |
-//! | `failures` | the failures of a run, drawn before it begins |
-//! | `hardware` | repairs that take time, and hosts that the reservation lacks |
-//! | `jobs` | a scheduler of jobs that need all their machines |
-//! | `losses` | GPU-hours by cause |
-//! | `workload` | all of these on a scene, second by second |
-//! | `strategy` | the ways to run a fleet that `--compare` plays |
+//! | `plan` | a scenario's job, failure and reservation settings |
+//! | `failures` | generates a run's random failures in advance |
+//! | `hardware` | repair times and the reservation's available hosts |
+//! | `jobs` | a gang scheduler for the jobs |
+//! | `losses` | lost GPU-hours by cause |
+//! | `workload` | advances all of the above, once per simulated second |
+//! | `strategy` | the fleet strategies that `--compare` runs |
 
 mod failures;
 pub(super) mod hardware;

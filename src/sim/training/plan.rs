@@ -1,20 +1,22 @@
 use navarch_fleet::RepairAction;
 
-/// The jobs of one pool, and how its machines fail.
+/// The training jobs of one pool and the failure model of its machines.
 #[derive(Clone, Debug)]
 pub(crate) struct TrainingPlan {
     pub(crate) pool: String,
     pub(crate) jobs: Vec<JobPlan>,
-    /// Failures per 1,000 node-days. A run takes the first rate, a comparison each.
+    /// Failure rates per 1,000 node-days. A normal run uses the first rate, and `--compare` uses
+    /// all of them.
     pub(crate) rates: Vec<f64>,
     pub(crate) kinds: Vec<FailureKind>,
-    /// How long a person takes for a failure that the pool is not allowed to repair or replace.
+    /// How long an operator takes to fix a failure that the pool may not repair or replace
+    /// automatically.
     pub(crate) by_hand_ms: u64,
-    /// Hosts that the provider has for us; none: any number.
+    /// Number of hosts in the reservation, or `None` for unlimited capacity.
     pub(crate) reservation: Option<u32>,
-    /// How long the provider takes to mend a broken host.
+    /// How long the provider takes to repair a broken host.
     pub(crate) host_repair_ms: u64,
-    /// Time in which nothing happens passes in large steps.
+    /// Whether the simulation fast-forwards through idle periods.
     pub(crate) skips_idle_time: bool,
 }
 
@@ -26,21 +28,21 @@ pub(crate) struct JobPlan {
     pub(crate) restart_ms: u64,
 }
 
-/// One way to fail.
+/// One type of machine or job failure.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct FailureKind {
-    /// Its share of all failures, relative to the other kinds.
+    /// Frequency of this failure type relative to the other types.
     pub(crate) weight: u32,
     pub(crate) symptom: Symptom,
-    /// The least repair that helps.
-    pub(crate) mended_by: RepairAction,
+    /// The least disruptive repair that fixes the failure.
+    pub(crate) fixed_by: RepairAction,
 }
 
-/// What the control plane sees of a failure.
+/// How a failure appears to the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Symptom {
     Xid(u32),
     Silent,
-    /// Nothing: the job crashes, and the machine is well.
+    /// The job crashes but the machine stays healthy, so the control plane sees nothing.
     JobCrash,
 }

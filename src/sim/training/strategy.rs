@@ -2,7 +2,7 @@ use navarch_fleet::RepairAction;
 
 use crate::scenario::Scenario;
 
-/// Each strategy by its name, the repairs that it allows, and whether it keeps the spares.
+/// The strategies to compare, each with its name, its allowed repairs and whether it keeps spares.
 const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
     ("by hand", &[], false),
     ("replacement", &[RepairAction::Replace], false),
@@ -10,15 +10,16 @@ const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
     ("spares", &RepairAction::ALL, true),
 ];
 
-/// A scenario with one strategy and one rate of failures.
+/// A copy of a scenario with one strategy and one failure rate.
 pub struct Variant {
     pub strategy: &'static str,
     pub rate: f64,
     pub scenario: Scenario,
 }
 
-/// Every strategy at every rate; none for a scenario without jobs and failures. The file's assertions are about the file's own
-/// strategy, so the variants have none.
+/// Returns a variant for each combination of strategy and failure rate, or none if the scenario has
+/// no jobs or failures. Variants have no assertions, because the file's assertions apply only to
+/// the file's strategy.
 pub fn variants(scenario: &Scenario) -> Vec<Variant> {
     let vary =
         |rate: f64, (strategy, repairs, has_spares): (&'static str, &[RepairAction], bool)| {

@@ -20,14 +20,17 @@ use crate::{
     step::Failure,
 };
 
-/// After an event, time passes by the second for this long: longer than controllers rest between two steps.
+/// After an event, time advances in one-second steps for this long. It exceeds the controllers'
+/// pause between two actions.
 const SETTLE_MS: u64 = 7_000;
-/// The longest step while the control plane has something to wait for that the simulation cannot see, such as a back-off.
+/// Maximum time step while the control plane waits on a timer that the simulation cannot see, such
+/// as a backoff.
 const PENDING_STEP_MS: u64 = 30_000;
-/// The longest step otherwise.
+/// Maximum time step while the control plane is idle.
 const IDLE_STEP_MS: u64 = 1_800_000;
 
-/// Breaks machines, carries out their repairs, and runs the jobs. Times are milliseconds since the Unix epoch.
+/// Injects machine failures, performs repairs and runs the jobs. Times are milliseconds since the
+/// Unix epoch.
 pub(crate) struct Workload {
     plan: TrainingPlan,
     start_ms: u64,
@@ -35,11 +38,11 @@ pub(crate) struct Workload {
     hardware: SharedHardware,
     agents: Arc<Agents>,
     jobs: Jobs,
-    /// Machines whose agents stay silent until they are mended.
+    /// Machines whose agents stay silent until they are repaired.
     dead: BTreeSet<String>,
-    /// When a person has mended each machine, the earliest first.
+    /// Completion time and machine ID of each manual repair, earliest first.
     by_hand: VecDeque<(u64, String)>,
-    /// The newest event that was seen, and when anything changed last.
+    /// Index of the newest processed event.
     event_index: u64,
     changed_ms: u64,
     failed_ms: u64,
@@ -72,7 +75,8 @@ impl Workload {
         self.jobs.losses
     }
 
-    /// Does what is due by now. Returns what agents and people tell the control plane, each with its actor.
+    /// Processes everything that is due at `now_ms`. Returns the resulting agent and operator
+    /// proposals, each with its actor.
     pub(crate) fn advance(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<(Kind, String)> {
         let shared = self.hardware.clone();
         let hardware = &mut *shared.lock();
@@ -88,24 +92,24 @@ impl Workload {
         {
             self.fail((fleet, hardware), failure, now_ms);
         }
-        let mut told = self.begin_repairs((fleet, hardware), now_ms);
-        told.extend(self.end_repairs((fleet, hardware), now_ms));
+        let mut proposals = self.begin_repairs((fleet, hardware), now_ms);
+        proposals.extend(self.end_repairs((fleet, hardware), now_ms));
         if self.changed_ms == now_ms {
             self.jobs.schedule((fleet, &self.plan.pool), hardware);
             self.agents.set_busy(&self.plan.pool, &self.jobs.nodes());
         }
         self.jobs.start(fleet, |node| cause((fleet, hardware), node));
-        told
+        proposals
     }
 
-    /// For how long nothing will happen, as far as anybody can tell.
+    /// Returns for how many milliseconds no activity is expected.
     pub(crate) fn idle_ms(&self, fleet: &FleetState, now_ms: u64) -> u64 {
         let hardware = self.hardware.lock();
         let unnoticed = hardware
             .faulty()
             .filter_map(|id| fleet.node(id))
             .any(|node| !node.health.latched && !node.is_lost());
-        // The health policy may ignore a failure for ever.
+        // The wait for detection is bounded because the health policy may never react to a failure.
         let awaits_notice =
             unnoticed && now_ms < self.failed_ms + 2 * fleet.settings().heartbeat_timeout_ms;
         let settles =
@@ -118,7 +122,7 @@ impl Workload {
         next_ms.min(if self.is_pending(fleet) { PENDING_STEP_MS } else { IDLE_STEP_MS })
     }
 
-    /// Whether a controller may act by a timer of its own.
+    /// Returns whether a controller may act when one of its timers expires.
     fn is_pending(&self, fleet: &FleetState) -> bool {
         let waits = |node: &Arc<Node>| {
             let has_failed = !node.is_gone() && (node.health.latched || node.is_lost());
@@ -126,10 +130,10 @@ impl Workload {
                 && self.by_hand.is_empty()
                 && fleet.open_commands_of(node.id.as_str()).next().is_none()
         };
-        fleet.nodes_wanting_attention().any(waits)
+        fleet.inactive_nodes().any(waits)
             || self
                 .agents
-                .any_unwell(|id| fleet.node(id).is_some_and(|node| !node.wants_attention()))
+                .any_faulty(|id| fleet.node(id).is_some_and(|node| !node.wants_attention()))
             || fleet.pools().any(|pool| {
                 let (name, wanted) = (pool.name.as_str(), fleet.wanted_size(pool));
                 let counts = fleet.pool_counts(name);
@@ -173,7 +177,7 @@ impl Workload {
             }
         };
         let (Some(node), Some(failure)) = (node, failure) else { return };
-        hardware.fail(&node, drawn.kind.mended_by);
+        hardware.fail(&node, drawn.kind.fixed_by);
         self.agents.fail(&node, &failure, now_ms);
         self.failed_ms = now_ms;
         if failure == Failure::Silent {
@@ -187,26 +191,27 @@ impl Workload {
         }
     }
 
-    /// Agents begin the repairs that they are told to make, and pass other diagnostics at once.
+    /// Starts the repairs that agents were commanded to perform. All other commands succeed
+    /// immediately.
     fn begin_repairs(
         &self,
         (fleet, hardware): (&FleetState, &mut Hardware),
         now_ms: u64,
     ) -> Vec<(Kind, String)> {
-        let mut told = Vec::new();
-        let nodes = fleet.nodes_wanting_attention().map(|node| node.id.as_str());
-        for id in nodes.filter(|id| self.agents.hears(id)) {
+        let mut proposals = Vec::new();
+        let nodes = fleet.inactive_nodes().map(|node| node.id.as_str());
+        for id in nodes.filter(|id| self.agents.is_responsive(id)) {
             for command in fleet.commands_for_agent(id) {
                 match command.repair() {
                     Some(action) => hardware.begin(id, action, now_ms),
-                    None => told.push(acknowledgement(command, true)),
+                    None => proposals.push(acknowledgement(command, true)),
                 }
             }
             if hardware.repair_of(id) >= Some(RepairAction::Reboot) {
                 self.agents.fail(id, &Failure::Silent, now_ms);
             }
         }
-        told
+        proposals
     }
 
     fn end_repairs(
@@ -214,7 +219,7 @@ impl Workload {
         (fleet, hardware): (&FleetState, &mut Hardware),
         now_ms: u64,
     ) -> Vec<(Kind, String)> {
-        let mut told = Vec::new();
+        let mut proposals = Vec::new();
         for (id, action) in hardware.finish(now_ms) {
             let helped = !hardware.is_faulty(&id);
             if !helped && self.dead.contains(&id) {
@@ -224,28 +229,28 @@ impl Workload {
             if action >= RepairAction::Reboot {
                 self.agents.reboot(&id, now_ms);
             }
-            told.extend(
+            proposals.extend(
                 fleet.commands_for_agent(&id).map(|command| acknowledgement(command, helped)),
             );
         }
         while let Some((_, node_id)) = self.by_hand.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
-            hardware.mend(&node_id);
+            hardware.clear_fault(&node_id);
             self.dead.remove(&node_id);
             self.agents.revive(&node_id, now_ms);
-            if fleet.node(&node_id).is_some_and(|node| node.stands_unhealthy()) {
+            if fleet.node(&node_id).is_some_and(|node| node.has_unhealthy_verdict()) {
                 let uncordon = UncordonNode {
                     node_id,
                     reason: "mended by hand".to_owned(),
                     ..UncordonNode::default()
                 };
-                told.push((Kind::UncordonNode(uncordon), "operator".to_owned()));
+                proposals.push((Kind::UncordonNode(uncordon), "operator".to_owned()));
             }
         }
-        told
+        proposals
     }
 }
 
-/// What a job waits for whose node is out of service.
+/// Returns what a job is waiting for while its node `id` is out of service.
 fn cause((fleet, hardware): (&FleetState, &Hardware), id: &str) -> Cause {
     let failed = fleet.node(id).filter(|node| node.wants_attention());
     let stays = failed

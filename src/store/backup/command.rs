@@ -11,15 +11,16 @@ use tokio::process::Command;
 
 use super::BackupError;
 
-/// A file is copied within this time, or within a slot if that is shorter.
-const LONGEST: Duration = Duration::from_secs(1_800);
-/// Letters of what a program said that are told.
-const MOST_TOLD: usize = 200;
-/// The replica's own secrets; what the program needs for its own work comes with the rest of the environment.
+/// Timeout for the backup command. The backup interval applies instead if it is shorter.
+const MAX_TIMEOUT: Duration = Duration::from_secs(1_800);
+/// Maximum number of characters of the command's output to include in an error.
+const MAX_OUTPUT_CHARS: usize = 200;
+/// The replica's secrets, which are removed from the command's environment. All other variables are
+/// inherited.
 const WITHHELD: [&str; 2] = ["NAVARCH_AUTH_TOKEN", "NAVARCH_AGENT_TOKEN"];
 
-/// Runs `command` with the path of a finished file as its last argument, and kills it with all that it started when it
-/// takes too long or when this is dropped. It runs in the root directory.
+/// Runs `command` in the root directory, with the path of a finished backup as its last argument.
+/// The command and its child processes are killed on timeout or when the future is dropped.
 pub async fn run_command(
     clock: &Clock,
     command: &[String],
@@ -27,7 +28,7 @@ pub async fn run_command(
     every: Duration,
 ) -> Result<(), BackupError> {
     let Some((program, arguments)) = command.split_first() else { return Ok(()) };
-    let limit = every.min(LONGEST);
+    let limit = every.min(MAX_TIMEOUT);
     let mut started = Command::new(program);
     for name in WITHHELD {
         started.env_remove(name);
@@ -44,30 +45,30 @@ pub async fn run_command(
         program: program.clone(),
         what,
     };
-    match run_program(clock, started, limit, 4 * MOST_TOLD).await {
+    match run_program(clock, started, limit, 4 * MAX_OUTPUT_CHARS).await {
         Ok(Ok(ended)) if ended.status.success() => Ok(()),
         Ok(Ok(ended)) => {
-            let said = if ended.errors.is_empty() { &ended.output } else { &ended.errors };
-            Err(failed(format!("ended with {}{}", ended.status, told(said))))
+            let bytes = if ended.errors.is_empty() { &ended.output } else { &ended.errors };
+            Err(failed(format!("exited with {}{}", ended.status, output_excerpt(bytes))))
         }
         Ok(Err(_)) => Err(failed(format!("ran longer than {limit:?} and was killed"))),
         Err(error) => Err(failed(format!("cannot be started: {error}"))),
     }
 }
 
-/// The beginning of what a program said, on one line.
-fn told(said: &[u8]) -> String {
-    let text = String::from_utf8_lossy(said);
+/// Returns the start of a command's output as a single line, for use as an error suffix.
+fn output_excerpt(bytes: &[u8]) -> String {
+    let text = String::from_utf8_lossy(bytes);
     let words = text.split(|letter: char| letter.is_whitespace() || letter.is_control());
     let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(MOST_TOLD) {
+    match line.char_indices().nth(MAX_OUTPUT_CHARS) {
         _ if line.is_empty() => String::new(),
         Some((end, _)) => format!(": {}\u{2026}", &line[..end]),
         None => format!(": {line}"),
     }
 }
 
-/// Where the program lies that a command names, if it may be run.
+/// Resolves `program` to the path of an executable file, searching `PATH` if the name has no slash.
 pub fn find_program(program: &str) -> Option<PathBuf> {
     let may_run = |path: &PathBuf| path.is_file() && access(path, Access::EXEC_OK).is_ok();
     if program.contains('/') {
@@ -90,13 +91,12 @@ mod tests {
         ended.await.map_err(|error| error.to_string())
     }
 
-    /// Without it a copy that failed would pass for one, or a person would not learn what the program said.
     #[tokio::test]
-    async fn a_failure_is_told_with_the_files_path_and_the_programs_words() {
+    async fn backup_command_error_includes_file_path_and_command_output() {
         assert_eq!(run("test $0 = /kept/file").await, Ok(()));
         let failed = run("echo no such; echo bucket >&2; exit 3").await.unwrap_err();
-        let expected = "/kept/file is saved, but server.backup.command failed: /bin/sh ended with exit status: 3: bucket; \
-                        it is run again";
+        let expected = "/kept/file was saved, but server.backup.command failed and will be retried: /bin/sh \
+             exited with exit status: 3: bucket";
         assert_eq!(failed, expected);
         let long = run("head -c 100000 /dev/zero | tr '\\0' x; exit 1").await.unwrap_err();
         assert!(long.len() < 400 && long.contains("xxx\u{2026}"), "{long}");
@@ -107,9 +107,8 @@ mod tests {
         assert!(missing.contains("/no/such/program cannot be started: No such file"), "{missing}");
     }
 
-    /// Without it a copy to a dead server would end all further backups.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_program_that_hangs_is_killed_within_a_slot() {
+    async fn hung_backup_command_is_killed_within_backup_interval() {
         let time = FakeClock::new(0);
         let clock = Clock::fake(time.clone());
         let command = ["sleep", "600"].map(str::to_owned);
@@ -120,9 +119,8 @@ mod tests {
         assert!(error.contains("sleep ran longer than 60s and was killed"), "{error}");
     }
 
-    /// Without it a replica would start without a word about a program that is not there.
     #[test]
-    fn programs_are_found_as_they_will_be_run() {
+    fn find_program_resolves_only_executable_files() {
         assert_eq!(find_program("/bin/sh"), Some(PathBuf::from("/bin/sh")));
         assert!(find_program("sh").is_some_and(|path| path.ends_with("sh")));
         for missing in ["/bin", "/no/such", "no-such-program-at-all"] {

@@ -12,13 +12,13 @@ use tokio_util::sync::CancellationToken;
 use super::{BackupError, BackupName, Chunks, FileError, Owner, PartialFile};
 use crate::read_saved;
 
-/// Only the replica's user may read them: they hold all that the fleet's configuration does.
+/// Backups contain the fleet's whole configuration, so only the replica's user may read them.
 const MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
-/// A backup that another replica began so long ago, and that has no name yet, will never have one.
-const GIVEN_UP_MS: u64 = 24 * 3_600_000;
+/// Age after which another replica's temporary file is considered abandoned.
+const ABANDONED_AFTER_MS: u64 = 24 * 3_600_000;
 
-/// The directory of backups, as one replica uses it. All of it blocks.
+/// The backup directory of one replica. All methods perform blocking I/O.
 #[derive(Clone, Debug)]
 pub struct BackupDirectory {
     path: PathBuf,
@@ -26,14 +26,14 @@ pub struct BackupDirectory {
     keep: usize,
 }
 
-/// A backup that was written and read back.
+/// A backup file that was written and verified.
 #[derive(Debug)]
 pub struct SavedFile {
     pub path: PathBuf,
     pub bytes: u64,
-    /// The last log index that it holds.
+    /// The last log index that the backup contains.
     pub index: u64,
-    /// Why older files that should have gone are still there.
+    /// The error from pruning older backups, if pruning failed.
     pub unpruned: Option<BackupError>,
 }
 
@@ -43,8 +43,8 @@ impl BackupDirectory {
         Self { path: directory.clone(), make: *make_directory, keep: *keep }
     }
 
-    /// Saves what `chunks` brings, reads it back, gives it its name, and removes what is older than the configuration
-    /// keeps. Whatever fails, older backups stay; once `ended` is cancelled it is given up.
+    /// Writes `chunks` to a temporary file, verifies the file, gives it its final name and prunes
+    /// old backups. Older backups are kept if saving fails. Aborts when `ended` is cancelled.
     pub fn save(
         &self,
         name: &BackupName,
@@ -52,7 +52,7 @@ impl BackupDirectory {
         ended: &CancellationToken,
     ) -> Result<SavedFile, BackupError> {
         self.open()?;
-        let left = left_behind(self.names(BackupName::parse_temporary)?, name);
+        let left = abandoned_files(self.names(BackupName::parse_temporary)?, name);
         self.remove(left.iter().map(BackupName::temporary))?;
         let mut file = PartialFile::create(self.path.join(name.temporary()), MODE)?;
         futures::executor::block_on(receive(&mut file, chunks, ended))?;
@@ -68,14 +68,16 @@ impl BackupDirectory {
         Ok(SavedFile { path, bytes: info.bytes, index: info.last_index, unpruned })
     }
 
-    /// When the newest backup of `owner`'s cluster was taken that lies here and is not from the future.
+    /// Returns the time of the newest backup of `owner`'s cluster, ignoring files dated in the
+    /// future.
     pub fn newest_ms(&self, owner: &Owner, now_ms: u64) -> Option<u64> {
         let names = self.names(BackupName::parse).ok()?;
         let ours = names.iter().filter(|name| name.owner.is_of_cluster(owner));
         ours.map(BackupName::taken_ms).filter(|&taken_ms| taken_ms <= now_ms).max()
     }
 
-    /// Checks, before the first backup is due, that one can be written, and removes what a killed process of `replica` began.
+    /// Checks at startup that the directory is writable, and removes temporary files left by an
+    /// earlier process of `replica`.
     pub fn prepare(&self, replica: &str) -> Result<(), BackupError> {
         self.open()?;
         let all = self.names(BackupName::parse_temporary)?;
@@ -92,7 +94,7 @@ impl BackupDirectory {
             return Ok(());
         }
         let made = DirBuilder::new().mode(DIRECTORY_MODE).create(&self.path);
-        made.map_err(FileError::of("make the directory", &self.path))
+        made.map_err(FileError::of("create the directory", &self.path))
     }
 
     fn names(&self, parse: fn(&str) -> Option<BackupName>) -> Result<Vec<BackupName>, FileError> {
@@ -137,7 +139,8 @@ async fn receive(
     }
 }
 
-/// Which finished files go now that `newest` is there: the oldest of its cluster beyond `keep`, and never itself.
+/// Returns the backups to prune: the oldest files of the same cluster in excess of `keep`. Never
+/// includes `newest`.
 fn surplus(mut names: Vec<BackupName>, newest: &BackupName, keep: usize) -> Vec<BackupName> {
     names.retain(|name| name.owner.is_of_cluster(&newest.owner) && name != newest);
     names.sort_unstable();
@@ -145,10 +148,12 @@ fn surplus(mut names: Vec<BackupName>, newest: &BackupName, keep: usize) -> Vec<
     names
 }
 
-/// Which temporary files a killed process left behind, for one that is about to write `next`, the only one of its owner.
-fn left_behind(mut names: Vec<BackupName>, next: &BackupName) -> Vec<BackupName> {
+/// Returns the abandoned temporary files: those with the same owner as `next`, and those of other
+/// owners that are over a day old.
+fn abandoned_files(mut names: Vec<BackupName>, next: &BackupName) -> Vec<BackupName> {
     names.retain(|name| {
-        name.owner == next.owner || name.taken_ms().saturating_add(GIVEN_UP_MS) < next.taken_ms()
+        name.owner == next.owner
+            || name.taken_ms().saturating_add(ABANDONED_AFTER_MS) < next.taken_ms()
     });
     names
 }

@@ -3,72 +3,75 @@ use std::{io, path::PathBuf, time::Duration};
 use navarch_cluster::ExportError;
 
 use super::partial_file::FileError;
-use crate::SavedError;
+use crate::SnapshotFileError;
 
-/// Why there is no backup, and what to do about it.
+/// The reason a backup failed. Messages suggest a fix where one is known.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// Something in the directory.
+    /// A file system operation in the backup directory failed.
     #[error("{0}{remedy}", remedy = remedy(&.0.source))]
     File(#[from] FileError),
-    /// Nothing to save was to be had.
-    #[error("no snapshot to save: {0}")]
+    /// The replica could not export a snapshot.
+    #[error("cannot export a snapshot: {0}")]
     Export(#[from] ExportError),
-    /// The snapshot broke off.
-    #[error("the snapshot cannot be read while it is saved: {0}; it is tried again")]
+    /// The snapshot stream failed before its end.
+    #[error("cannot read the snapshot while saving it: {0}; the backup will be retried")]
     CutOff(#[source] io::Error),
-    /// What was written is not what lies there.
+    /// The written file failed verification.
     #[error(
-        "what was just written does not read back, so it is not kept: {0}; older backups are as they were, check the disk"
+        "the new backup failed verification and was discarded: {0}; older backups are unchanged; \
+         check the disk"
     )]
-    Damaged(#[source] SavedError),
-    /// The disk does not answer.
+    Damaged(#[source] SnapshotFileError),
+    /// Writing the backup timed out.
     #[error(
-        "nothing came of saving to {} within {limit:?}: see whether its disk answers (server.backup.directory)",
+        "saving to {} did not finish within {limit:?}; check that the disk is responding \
+         (server.backup.directory)",
         directory.display()
     )]
     Late {
-        /// Where it should go.
+        /// The backup directory.
         directory: PathBuf,
-        /// How long was waited.
+        /// The timeout that expired.
         limit: Duration,
     },
-    /// The leader's session ended meanwhile, or the replica stops.
-    #[error("given up, because another replica leads")]
+    /// The leader session closed or the replica is stopping.
+    #[error("backup aborted because this replica is no longer the leader")]
     Ended,
-    /// The thread that writes cannot be had, or has ended early.
-    #[error("no thread saves it: {0}")]
+    /// The writer thread could not be started or exited early.
+    #[error("the backup writer thread failed: {0}")]
     Thread(#[source] io::Error),
-    /// The file is there, but the command could not do its part.
+    /// The file was saved, but the backup command failed.
     #[error(
-        "{} is saved, but server.backup.command failed: {program} {what}; it is run again",
+        "{} was saved, but server.backup.command failed and will be retried: {program} {what}",
         path.display()
     )]
     Command {
-        /// The file.
+        /// The path of the saved backup.
         path: PathBuf,
-        /// The program.
+        /// The command's executable.
         program: String,
-        /// How it ended, and what it said.
+        /// The command's exit status and output.
         what: String,
     },
 }
 
-/// What helps against a fault of the file system; it begins with `; `.
+/// Returns a suggested fix for a file system error, prefixed with `; `.
 fn remedy(error: &io::Error) -> &'static str {
     use io::ErrorKind as Kind;
     match error.kind() {
-        Kind::NotFound => "; make the directory or mount its disk (server.backup.directory)",
+        Kind::NotFound => "; create the directory or mount its disk (server.backup.directory)",
         Kind::PermissionDenied => {
-            "; let the replica's user write there, or name another directory (server.backup.directory)"
+            "; grant the replica's user write access, or specify another directory \
+             (server.backup.directory)"
         }
         Kind::ReadOnlyFilesystem => {
             "; under systemd the directory must be in the unit's StateDirectory or ReadWritePaths"
         }
         Kind::StorageFull | Kind::QuotaExceeded => {
-            "; make room there, or keep fewer files (server.backup.keep)"
+            "; free up disk space, or keep fewer files (server.backup.keep)"
         }
-        Kind::NotADirectory => "; name a directory (server.backup.directory)",
-        _ => "; check the disk, or name another directory (server.backup.directory)",
+        Kind::NotADirectory => "; specify a directory (server.backup.directory)",
+        _ => "; check the disk, or specify another directory (server.backup.directory)",
     }
 }

@@ -1,17 +1,17 @@
-//! Snapshots that the group saves by itself: their files, their schedule, and what came of them.
+//! Scheduled backups: snapshot files, their schedule and the results of recent attempts.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `schedule` | which slot a time belongs to, and how long to wait after a failure |
-//! | `name` | [`BackupName`]: the names of the files, which tell time, replica and cluster |
-//! | `directory` | [`BackupDirectory`]: writes, checks, finds and removes files |
-//! | `partial_file` | [`PartialFile`]: a file that gets its name once it is whole |
-//! | `source` | [`SnapshotSource`]: where the bytes come from |
-//! | `command` | runs the configured program with a finished file |
-//! | `outcomes` | [`Outcomes`]: what came of it, for whoever asks this replica |
-//! | `error` | [`BackupError`], with what to do about it |
+//! | `schedule` | backup time slots and retry delays |
+//! | `name` | [`BackupName`]: file names that encode time, replica and cluster |
+//! | `directory` | [`BackupDirectory`]: writes, verifies, lists and prunes files |
+//! | `partial_file` | [`PartialFile`]: a temporary file that is renamed when complete |
+//! | `source` | [`SnapshotSource`]: supplies the snapshot bytes |
+//! | `command` | runs the configured command on a finished file |
+//! | `outcomes` | [`Outcomes`]: this replica's backup results, for status and metrics |
+//! | `error` | [`BackupError`]: errors with suggested fixes |
 //!
-//! The control loop that puts it to work is `controllers::backup`.
+//! The controller that takes the backups is `controllers::backup`.
 
 mod command;
 mod directory;

@@ -4,40 +4,40 @@ use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 
 const PREFIX: &str = "navarch-";
 const SUFFIX: &str = ".snapshot";
-/// What a file is called until it is whole.
+/// Suffix of a backup file that is still being written.
 const TEMPORARY: &str = ".tmp";
 const TIME: &str = "%Y%m%dT%H%M%SZ";
-/// Letters of the cluster's id in a name.
-const CLUSTER_LETTERS: usize = 8;
+/// Number of characters of the cluster ID in a file name.
+const CLUSTER_ID_CHARS: usize = 8;
 
-/// Whose backups these are. Several replicas may share a directory, and so may several clusters whose replicas have the same
-/// names.
+/// The replica and cluster that a backup belongs to. A directory may be shared by several replicas,
+/// and by clusters that use the same replica names.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Owner {
     /// The replica's name.
     pub replica: String,
-    /// The beginning of the cluster's id.
+    /// A prefix of the cluster ID.
     cluster: String,
 }
 
 impl Owner {
     pub fn new(replica: &str, cluster_id: &str) -> Self {
-        let letters = cluster_id.chars().filter(char::is_ascii_alphanumeric).take(CLUSTER_LETTERS);
+        let letters = cluster_id.chars().filter(char::is_ascii_alphanumeric).take(CLUSTER_ID_CHARS);
         Self { replica: replica.to_owned(), cluster: letters.collect() }
     }
 
-    /// Whether both belong to one cluster.
+    /// Returns whether both owners belong to the same cluster.
     pub(crate) fn is_of_cluster(&self, other: &Self) -> bool {
         self.cluster == other.cluster
     }
 }
 
-/// The name of a backup's file, such as `navarch-20261218T050000Z-r1-3f2a9c1b.snapshot`. Names of one cluster sort by time.
+/// A backup file name, such as `navarch-20261218T050000Z-r1-3f2a9c1b.snapshot`. Names sort by time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BackupName {
-    /// When it was taken, in whole seconds since the Unix epoch.
+    /// The time of the backup, in whole seconds since the Unix epoch.
     second: i64,
-    /// By whom.
+    /// The replica and cluster that took the backup.
     pub(crate) owner: Owner,
 }
 
@@ -46,7 +46,7 @@ impl BackupName {
         Self { second: i64::try_from(taken_ms / 1_000).unwrap_or(i64::MAX), owner }
     }
 
-    /// Reads a finished file's name; none: the file is none of ours.
+    /// Parses the name of a finished backup. Returns `None` for any other file.
     pub(crate) fn parse(file_name: &str) -> Option<Self> {
         let (time, owner) =
             file_name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
@@ -55,21 +55,22 @@ impl BackupName {
         let time = TimeZone::UTC.to_timestamp(time).ok()?;
         let owner = Owner { replica: replica.to_owned(), cluster: cluster.to_owned() };
         let name = Self { second: time.as_second(), owner };
-        // What is not written exactly as it would be here was named by somebody else.
+        // A name that does not round-trip exactly was not written by Navarch.
         (name.to_string() == file_name).then_some(name)
     }
 
-    /// Reads the name of a file that is not whole yet, or never will be.
+    /// Parses the name of a temporary backup file.
     pub(crate) fn parse_temporary(file_name: &str) -> Option<Self> {
         Self::parse(file_name.strip_suffix(TEMPORARY)?)
     }
 
-    /// The name until the file is whole.
+    /// Returns the file name used while the backup is being written.
     pub(crate) fn temporary(&self) -> String {
         format!("{self}{TEMPORARY}")
     }
 
-    /// When it was taken, to the second.
+    /// Returns the time of the backup in milliseconds since the Unix epoch, truncated to whole
+    /// seconds.
     pub(crate) fn taken_ms(&self) -> u64 {
         u64::try_from(self.second).unwrap_or_default().saturating_mul(1_000)
     }
@@ -87,9 +88,8 @@ impl fmt::Display for BackupName {
 mod tests {
     use super::*;
 
-    /// Without it an operator could not tell when a file is from, or files would not sort by time.
     #[test]
-    fn names_tell_time_replica_and_cluster() {
+    fn backup_name_encodes_time_replica_and_cluster() {
         let owner = Owner::new("eu-1.r1", "3f2a9c1b-77aa-4bcd-9f00-000000000000");
         let name = BackupName::new(1_797_570_000_999, owner.clone());
         let text = name.to_string();
@@ -101,9 +101,9 @@ mod tests {
         assert!(later > name && later.to_string() > text);
     }
 
-    /// Without it somebody else's file could be taken for an old backup, and removed.
+    /// An unrelated file that parsed as a backup could be deleted by pruning.
     #[test]
-    fn other_files_are_none_of_ours() {
+    fn unrelated_file_names_do_not_parse_as_backups() {
         for text in [
             "fleet.snapshot",
             "navarch-20261218T050000Z-r1-3f2a9c1b.snapshot.tmp",

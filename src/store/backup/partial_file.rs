@@ -5,13 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// What could not be done with a file.
+/// A failed file operation and the path it applied to.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {what} {}: {source}", path.display())]
 pub struct FileError {
     what: &'static str,
     path: PathBuf,
-    /// What the system said.
+    /// The operating system error.
     pub source: io::Error,
 }
 
@@ -21,7 +21,8 @@ impl FileError {
     }
 }
 
-/// A file while it is not whole, beside its final place; removed unless it is renamed. All of it blocks.
+/// A temporary file in the same directory as its target. The file is removed on drop unless it was
+/// renamed. All methods perform blocking I/O.
 pub struct PartialFile {
     path: PathBuf,
     file: File,
@@ -29,7 +30,7 @@ pub struct PartialFile {
 }
 
 impl PartialFile {
-    /// A new file, with those of the permissions `mode` that the process gives away.
+    /// Creates a new file with permissions `mode`, restricted by the process's umask.
     pub fn create(path: PathBuf, mode: u32) -> Result<Self, FileError> {
         let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&path);
         let file = file.map_err(FileError::of("create", &path))?;
@@ -48,22 +49,24 @@ impl PartialFile {
         self.file.sync_all().map_err(FileError::of("sync", &self.path))
     }
 
-    /// Takes the place of whatever `target` holds: after a crash at any point it is the old or the new.
+    /// Atomically replaces `target`. After a crash, `target` has either its old or its new
+    /// contents.
     pub fn rename(mut self, target: &Path) -> Result<(), FileError> {
         fs::rename(&self.path, target).map_err(FileError::of("rename a file to", target))?;
         self.renamed = true;
         sync_name(target)
     }
 
-    /// The same where nothing may be replaced, not even what has come in the meantime: that is `AlreadyExists`.
+    /// Publishes the file as `target` without overwriting. Fails with `AlreadyExists` if `target`
+    /// exists, even if it was created concurrently.
     pub fn link(self, target: &Path) -> Result<(), FileError> {
         match fs::hard_link(&self.path, target) {
-            // The temporary name goes with this value.
+            // Dropping `self` removes the temporary name.
             Ok(()) => sync_name(target),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-                Err(FileError::of("give a file the name", target)(error))
+                Err(FileError::of("create the link", target)(error))
             }
-            // Not every file system has links.
+            // Some file systems do not support hard links.
             Err(_) => self.rename(target),
         }
     }
@@ -72,7 +75,7 @@ impl PartialFile {
 impl Drop for PartialFile {
     fn drop(&mut self) {
         if !self.renamed {
-            // What went wrong before is what should be told.
+            // A cleanup error is ignored so that it does not hide the original error.
             let _ = fs::remove_file(&self.path);
         }
     }

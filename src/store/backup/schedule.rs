@@ -1,16 +1,18 @@
 use std::time::Duration;
 
-/// First and longest pause before a failed backup is tried again.
+/// Initial delay before a failed backup is retried.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 
-/// The beginning of the slot that a time lies in. Slots are counted from the Unix epoch, so that all replicas have the same.
+/// Returns the start of the backup slot that contains `time_ms`. Slots are aligned to the Unix
+/// epoch, so that all replicas agree on them.
 pub fn slot_ms(time_ms: u64, every: Duration) -> u64 {
     let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX).max(1);
     time_ms - time_ms % every_ms
 }
 
-/// How long to wait after `failures` in a row: pauses double, and none is longer than a slot.
+/// Returns the retry delay after `failures` consecutive failures. The delay doubles each time, up
+/// to 10 minutes or the backup interval.
 pub fn pause_after(failures: u32, every: Duration) -> Duration {
     let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
     doubled.min(LONGEST_PAUSE).min(every)
@@ -20,9 +22,8 @@ pub fn pause_after(failures: u32, every: Duration) -> Duration {
 mod tests {
     use super::*;
 
-    /// Without it backups would come at another time after each change of leader.
     #[test]
-    fn slots_are_fixed_points_of_the_wall_clock() {
+    fn backup_slots_are_aligned_to_unix_epoch() {
         const HOUR: Duration = Duration::from_secs(3_600);
         // 2023-11-14T22:13:20Z.
         let now_ms = 1_700_000_000_000;
@@ -37,9 +38,8 @@ mod tests {
         assert_eq!(slot_ms(1_699_999_200_000 - 1, HOUR), 1_699_995_600_000);
     }
 
-    /// Without it a full disk would be written to without a rest, or a mended one be left for hours.
     #[test]
-    fn pauses_grow_to_a_bound() {
+    fn backup_retry_delay_doubles_up_to_a_limit() {
         let pauses = |every: u64| {
             let pause = |failures| pause_after(failures, Duration::from_secs(every)).as_secs();
             [1, 2, 3, 7, 8, u32::MAX].map(pause)

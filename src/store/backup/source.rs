@@ -6,13 +6,13 @@ use futures::{StreamExt as _, stream::BoxStream};
 use navarch_cluster::{ExportError, Replica};
 use navarch_host::Instant;
 
-/// The bytes of a snapshot's file.
+/// A stream of the bytes of a snapshot file.
 pub type Chunks = BoxStream<'static, io::Result<Bytes>>;
 
-/// Hands out the whole state of the group, as a file.
+/// Exports the group's complete state as a snapshot file.
 #[async_trait]
 pub trait SnapshotSource: Send + Sync + 'static {
-    /// The state as of some moment after the call.
+    /// Exports a state that is at least as recent as this call.
     async fn export(&self, deadline: Instant) -> Result<Chunks, ExportError>;
 }
 

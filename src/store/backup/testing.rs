@@ -1,4 +1,4 @@
-//! Snapshots of a fleet without a group of replicas.
+//! Test helpers that create fleet snapshots without a running group.
 
 use std::{fs, io, path::Path};
 
@@ -17,23 +17,25 @@ impl StateSnapshot for State {
     }
 }
 
-/// The file that a replica would hand out whose state is `fleet` as of `index`.
+/// Returns the snapshot file that a replica would export for state `fleet` at log index `index`.
 pub fn snapshot_of(fleet: &FleetState, index: u64) -> Bytes {
     let directory = tempfile::tempdir().unwrap();
     let data_dir = directory.path().join("data");
     let config = ReplicaConfig::new("r1", &data_dir, "127.0.0.1:1");
     restore(&config, index, &State(fleet.clone())).unwrap();
-    let [file] = &files(&data_dir.join("snapshots"))[..] else { panic!("not one snapshot") };
+    let [file] = &files(&data_dir.join("snapshots"))[..] else {
+        panic!("expected exactly one snapshot")
+    };
     fs::read(data_dir.join("snapshots").join(file)).unwrap().into()
 }
 
-/// `bytes` in pieces, as they come.
+/// Splits `bytes` into a stream of small chunks.
 pub fn chunks_of(bytes: &Bytes) -> Chunks {
     let pieces: Vec<_> = bytes.chunks(100).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
     stream::iter(pieces).boxed()
 }
 
-/// The names of the files in a directory, in order.
+/// Returns the sorted names of the files in `directory`.
 pub fn files(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).unwrap();
     let name = |entry: io::Result<fs::DirEntry>| entry.unwrap().file_name().into_string().unwrap();

@@ -5,28 +5,32 @@ use navarch_fleet::FleetState;
 
 use super::{LeaderSession, Report};
 
-/// A control loop of the leader. It takes no input: it reads the fleet, plans what is missing and carries
-/// it out, so that a lost wake-up or a crash between two steps only delays it.
+/// A level-triggered control loop that runs on the leader. Each pass reads the fleet state, plans
+/// the missing steps and applies them, so a lost wake-up or a crash between two steps only delays
+/// the work.
 #[async_trait]
 pub trait Controller: Send + 'static {
-    /// Its name in reports, in the journal and in metrics.
+    /// Returns the controller's name, as shown in reports, the event log and metrics.
     fn name(&self) -> &'static str;
 
-    /// The time between the starts of two passes, unless an event comes in between. `now_ms` is LogTime.
+    /// Returns the interval between the starts of two passes. An event can trigger a pass earlier.
+    /// `now_ms` is the current log time.
     fn period(&self, fleet: &FleetState, now_ms: u64) -> Duration;
 
-    /// The kinds of fleet events after which a pass should follow soon, if somebody else caused them. An event
-    /// is a hint, never data.
+    /// Returns the kinds of fleet events that trigger an early pass. Events caused by this
+    /// controller are ignored. An event is only a hint: its contents are not passed to the
+    /// controller.
     fn wakes_on(&self) -> &'static [&'static str] {
         &[]
     }
 
-    /// Whether it also works while a restored fleet stands still: only what neither buys, gives back, gives up
-    /// nor scales may. A new controller does not unless it says so.
+    /// Returns whether the controller also runs while a restored fleet is in adopt mode. Only
+    /// controllers that never launch, terminate, quarantine or scale may do so. The default is
+    /// `false`.
     fn works_while_adopting(&self) -> bool {
         false
     }
 
-    /// One pass.
+    /// Runs one reconciliation pass.
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report;
 }

@@ -1,7 +1,8 @@
-//! Places where a leader can be made to die in the middle of its work, so that a chaos run can strike each of them.
+//! Crash points: locations in the code at which a chaos test can kill the leader.
 //!
-//! `NAVARCH_CRASH_POINTS` names a folder; without it nothing here does anything. Each place that is passed leaves a file
-//! `NAME.seen` there, and where a file `NAME.armed` lies the process takes it away and kills itself with SIGKILL.
+//! Crash points are disabled unless `NAVARCH_CRASH_POINTS` names a directory. Reaching a crash
+//! point creates the file `NAME.seen` there. If the file `NAME.armed` exists, the process deletes
+//! that file and kills itself with SIGKILL.
 
 use std::{
     collections::BTreeSet,
@@ -16,23 +17,24 @@ static FOLDER: LazyLock<Option<PathBuf>> =
     LazyLock::new(|| env::var_os("NAVARCH_CRASH_POINTS").map(PathBuf::from));
 static SEEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// Whether anybody wants to know of places.
-pub(super) fn is_wanted() -> bool {
+/// Returns whether crash points are enabled.
+pub(super) fn is_enabled() -> bool {
     FOLDER.is_some()
 }
 
-/// Passes the place that `name` tells, which is asked for only where somebody wants to know.
+/// Records that a crash point was reached, and kills the process if the point is armed. `name` is
+/// called only when crash points are enabled.
 pub(super) fn pass(name: impl FnOnce() -> String) {
     let Some(folder) = &*FOLDER else { return };
     let name = name();
     if fs::remove_file(folder.join(format!("{name}.armed"))).is_ok() {
-        tracing::warn!(point = name, "dying at an armed crash point");
-        // It cannot fail for a process of one's own, and it does not return.
+        tracing::warn!(point = name, "reached an armed crash point; killing this process");
+        // Sending SIGKILL to the current process cannot fail and does not return.
         let _ = kill_process(getpid(), Signal::KILL);
     }
     if SEEN.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone())
         && let Err(error) = fs::write(folder.join(format!("{name}.seen")), "")
     {
-        tracing::warn!(%error, point = name, "a crash point leaves no trace");
+        tracing::warn!(%error, point = name, "cannot write the crash point's marker file");
     }
 }

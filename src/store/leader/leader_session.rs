@@ -16,18 +16,20 @@ use tokio_util::sync::CancellationToken;
 use super::{Report, crash_point};
 use crate::{Author, Committed, FleetStore, ProposeError, View};
 
-/// How long a controller waits for its proposal; afterwards the outcome is unknown and the next pass looks.
+/// How long a controller waits for a proposal. After this timeout the outcome is unknown, and the
+/// next pass resolves it first.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Proposals of one controller that may be under way at once.
-const AT_ONCE: usize = 64;
+/// Maximum number of in-flight proposals per controller.
+const MAX_IN_FLIGHT: usize = 64;
 
-/// This replica can no longer be sure that it leads, so nothing outside the log may be touched.
+/// The replica cannot confirm that it is still the leader, so it must not cause external side
+/// effects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no quorum acknowledged this leader recently; not acting")]
 pub struct LeaseUnconfirmed;
 
-/// One leader's session, as one of its controllers sees it. Everything proposed through it is fenced: once
-/// another session has opened, the state machine rejects it.
+/// A controller's handle to the leader session. Proposals made through the handle are fenced: the
+/// state machine rejects them once a newer session has opened.
 #[derive(Clone)]
 pub struct LeaderSession {
     controller: &'static str,
@@ -35,7 +37,7 @@ pub struct LeaderSession {
     store: FleetStore,
     half_lease: Duration,
     ended: CancellationToken,
-    /// A proposal of this controller may still take effect.
+    /// Set while a proposal from this controller has an unknown outcome and may still be applied.
     unsettled: Arc<AtomicBool>,
 }
 
@@ -46,49 +48,51 @@ impl LeaderSession {
         Self { controller: "leader", session, store, half_lease, ended, unsettled }
     }
 
-    /// The same session for the controller of that name.
+    /// Returns a handle to the same session for the named controller.
     #[doc(hidden)]
     pub fn of(&self, controller: &'static str) -> Self {
         Self { controller, unsettled: Arc::default(), ..self.clone() }
     }
 
-    /// Tells all controllers to stop.
+    /// Closes the session, which stops all controllers.
     #[doc(hidden)]
     pub fn end(&self) {
         self.ended.cancel();
     }
 
-    /// The session id: the log index of its opening entry.
+    /// Returns the session ID, which is the log index of the entry that opened the session.
     pub fn session(&self) -> u64 {
         self.session
     }
 
-    /// The fleet as this replica has applied it; it holds everything that this session was answered.
+    /// Returns the fleet state as applied on this replica. The state includes every proposal
+    /// acknowledged to this session.
     pub fn view(&self) -> View {
         self.store.view()
     }
 
-    /// LogTime now, in milliseconds since the Unix epoch.
+    /// Returns the current log time, in milliseconds since the Unix epoch.
     pub fn now_ms(&self) -> u64 {
         self.store.log_time_ms()
     }
 
-    /// The store, for reading.
+    /// Returns the fleet store, for reads.
     pub fn store(&self) -> &FleetStore {
         &self.store
     }
 
-    /// Cancelled when the session ends.
+    /// Returns a token that is cancelled when the session closes.
     pub fn ended(&self) -> &CancellationToken {
         &self.ended
     }
 
-    /// Proposes as this controller, fenced by this session.
+    /// Submits a proposal on behalf of this controller, fenced by this session.
     pub async fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
         let deadline = self.store.clock().now() + PROPOSE_TIMEOUT;
         let author = Author::controller(self.controller, self.session);
-        // Telling a proposal's name takes longer than some proposals.
-        let verb = if crash_point::is_wanted() { verb(&kind) } else { String::new() };
+        // The name is computed only for crash points, because formatting it can take longer than
+        // the proposal.
+        let verb = if crash_point::is_enabled() { verb(&kind) } else { String::new() };
         self.crash_point(&verb, "before");
         let proposed = self.store.propose(kind, &author, deadline).await;
         self.crash_point(&verb, "after");
@@ -98,9 +102,9 @@ impl LeaderSession {
         proposed
     }
 
-    /// Proposes `steps` in turn and counts what became of each; breaks off where the next would fare no
-    /// better.
-    pub async fn carry_out(
+    /// Proposes `steps` one at a time and records each outcome in `report`. Stops at an error that
+    /// would also affect the remaining steps, such as loss of leadership.
+    pub async fn apply_steps(
         &self,
         steps: impl IntoIterator<Item = Kind, IntoIter: Send> + Send,
         report: &mut Report,
@@ -111,17 +115,18 @@ impl LeaderSession {
         ControlFlow::Continue(())
     }
 
-    /// The same where no step is there for the sake of another: many are under way at once, so that they share the
-    /// log's round trips. Those that have begun when it breaks off are waited for: one that took effect later would
-    /// not be in what the next pass sees.
-    pub async fn carry_out_together(
+    /// Proposes independent `steps` concurrently, so that they share Raft round trips, and records
+    /// each outcome in `report`. After an error that would also affect the remaining steps, no new
+    /// step is started. In-flight steps are still awaited, so that the next pass sees their
+    /// effects.
+    pub async fn apply_steps_concurrently(
         &self,
         steps: impl IntoIterator<Item = Kind, IntoIter: Send> + Send,
         report: &mut Report,
     ) -> ControlFlow<()> {
         let broken = AtomicBool::new(false);
         let begun = stream::iter(steps).take_while(|_| ready(!broken.load(Ordering::Relaxed)));
-        let mut proposed = pin!(begun.map(|step| self.propose(step)).buffered(AT_ONCE));
+        let mut proposed = pin!(begun.map(|step| self.propose(step)).buffered(MAX_IN_FLIGHT));
         let mut next = ControlFlow::Continue(());
         while let Some(outcome) = proposed.next().await {
             if report.proposed(outcome).is_break() {
@@ -132,25 +137,28 @@ impl LeaderSession {
         next
     }
 
-    /// Call right before every effect outside the log. A leader that is cut off is not told, so what counts
-    /// is that a quorum acknowledged it within half of its lease.
+    /// Checks that a quorum acknowledged this leader within half of its lease. Call this
+    /// immediately before every external side effect, because a partitioned leader is not notified
+    /// that it was deposed.
     pub fn check_lease(&self) -> Result<(), LeaseUnconfirmed> {
         let confirmed = !self.ended.is_cancelled()
             && self.store.consensus().quorum_acknowledged_within(self.half_lease);
         if confirmed { Ok(()) } else { Err(LeaseUnconfirmed) }
     }
 
-    /// A place where a chaos run may have this leader die: before or after a step.
+    /// Marks a point before or after a step at which a chaos test can kill the leader.
     pub fn crash_point(&self, step: &str, moment: &str) {
         crash_point::pass(|| format!("{}.{step}.{moment}", self.controller));
     }
 
-    /// After a proposal of unknown outcome: waits until it has taken effect or never will. Planning before
-    /// that could decide the same thing twice, a purchase among others.
+    /// If an earlier proposal has an unknown outcome, waits until that proposal is either applied
+    /// or certain never to be. Planning earlier could repeat a decision, such as launching an
+    /// instance.
     pub(super) async fn settle(&self) -> Result<(), ProposeError> {
         if self.unsettled.load(Ordering::Relaxed) {
-            // A leader's entries keep their order, so what was proposed earlier is decided once this one is
-            // answered. It is the one verb that changes nothing before its time.
+            // `ExpireCommands` serves as a barrier: a leader's entries are applied in order, so its
+            // response settles all earlier proposals. It is the only proposal that is harmless at
+            // any time.
             self.propose(Kind::ExpireCommands(ExpireCommands {})).await?;
             self.unsettled.store(false, Ordering::Relaxed);
         }
@@ -158,7 +166,7 @@ impl LeaderSession {
     }
 }
 
-/// The proposal's name, for crash points.
+/// Returns the proposal's variant name, for use in crash point names.
 fn verb(kind: &Kind) -> String {
     let text = format!("{kind:?}");
     text.split('(').next().unwrap_or_default().to_owned()
@@ -187,5 +195,25 @@ impl LeaderSession {
     #[deprecated(since = "0.2.0", note = "renamed to `check_lease`")]
     pub fn confirm(&self) -> Result<(), LeaseUnconfirmed> {
         self.check_lease()
+    }
+
+    /// The old name of [`LeaderSession::apply_steps`].
+    #[deprecated(since = "0.3.0", note = "renamed to `apply_steps`")]
+    pub async fn carry_out(
+        &self,
+        steps: impl IntoIterator<Item = Kind, IntoIter: Send> + Send,
+        report: &mut Report,
+    ) -> ControlFlow<()> {
+        self.apply_steps(steps, report).await
+    }
+
+    /// The old name of [`LeaderSession::apply_steps_concurrently`].
+    #[deprecated(since = "0.3.0", note = "renamed to `apply_steps_concurrently`")]
+    pub async fn carry_out_together(
+        &self,
+        steps: impl IntoIterator<Item = Kind, IntoIter: Send> + Send,
+        report: &mut Report,
+    ) -> ControlFlow<()> {
+        self.apply_steps_concurrently(steps, report).await
     }
 }

@@ -1,24 +1,24 @@
-//! What only the leader does: its session, and the control loops that run while the session lasts.
+//! Leader-only logic: the leader session and the controllers that run during it.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
-//! | `controller` | [`Controller`]: the trait behind every control loop |
-//! | `crash_point` | where a chaos run may have a leader die |
-//! | `driver` | runs controllers: period, wake-ups, last report |
-//! | `report` | [`Report`] and [`Reports`]: a controller's last result |
-//! | `session` | [`Leader`]: opens a session behind a barrier, and ends it when leadership ends |
-//! | `leader_session` | [`LeaderSession`]: what a controller may use while its session lasts |
-//! | `wake_ups` | wakes controllers as events of their kinds appear |
+//! | `controller` | [`Controller`]: the trait that every control loop implements |
+//! | `crash_point` | points at which a chaos test can kill the leader |
+//! | `runner` | runs controllers periodically and on events, and records their reports |
+//! | `report` | [`Report`] and [`Reports`]: the result of each controller's last pass |
+//! | `session` | [`Leader`]: opens a session behind a barrier and closes it on loss of leadership |
+//! | `leader_session` | [`LeaderSession`]: a controller's handle to the current session |
+//! | `event_triggers` | wakes controllers when events of the subscribed kinds occur |
 
 mod controller;
 mod crash_point;
-mod driver;
+mod event_triggers;
 mod leader_session;
 mod report;
+mod runner;
 mod session;
-mod wake_ups;
 
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "released names")]
 pub use self::leader_session::{Doubt, Tenure};
 pub use self::{
     controller::Controller,

@@ -10,23 +10,24 @@ use navarch_proto::{api::ControllerReport, fleet::RejectionCode};
 
 use crate::{Committed, ProposeError};
 
-/// What one pass of a controller did.
+/// The result of one controller pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Steps carried out.
+    /// Number of steps that succeeded.
     pub steps: u32,
-    /// Steps that failed and will be tried again.
+    /// Number of steps that failed and will be retried.
     pub failed: u32,
-    /// Steps that came too late, because the record had moved since it was looked at.
+    /// Number of steps rejected as stale because the record changed after the controller read it.
     pub overtaken: u32,
-    /// One line for a person; empty when there was nothing to do.
+    /// A one-line, human-readable summary. Empty if there was nothing to do.
     pub summary: String,
-    /// The last failure.
+    /// The message of the most recent failure.
     pub last_error: String,
 }
 
 impl Report {
-    /// Counts a proposed step. Breaks if another proposal would fare no better now.
+    /// Records the outcome of a proposed step. Returns `Break` if further proposals would fail for
+    /// the same reason.
     pub fn proposed(&mut self, outcome: Result<Committed, ProposeError>) -> ControlFlow<()> {
         let error = match outcome {
             Ok(_) => {
@@ -36,7 +37,8 @@ impl Report {
             Err(error) => error,
         };
         let next = match (&error, error.rejection_code()) {
-            // The record moved since it was looked at. That is no failure: the next pass looks again.
+            // The record changed after the controller read it. This conflict is not a failure,
+            // because the next pass rereads the record.
             (_, Some(RejectionCode::Stale)) => {
                 self.overtaken += 1;
                 return ControlFlow::Continue(());
@@ -53,19 +55,19 @@ impl Report {
         next
     }
 
-    /// Counts a failed step.
+    /// Records a failed step.
     pub fn fail(&mut self, error: impl Into<String>) {
         self.failed += 1;
         self.last_error = error.into();
     }
 }
 
-/// The last report of each controller of this replica's session.
+/// The latest report of each controller in this replica's leader session.
 #[derive(Clone, Debug, Default)]
 pub struct Reports(Arc<Mutex<BTreeMap<&'static str, ControllerReport>>>);
 
 impl Reports {
-    /// All of them, by name; empty while another replica leads.
+    /// Returns the reports sorted by controller name. Empty unless this replica is the leader.
     pub fn all(&self) -> Vec<ControllerReport> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }

@@ -5,59 +5,64 @@ use navarch_host::Spawner;
 use navarch_proto::fleet::{OpenSession, proposal::Kind};
 use tokio_util::sync::CancellationToken;
 
-use super::{Controller, LeaderSession, Reports, driver::Driver};
+use super::{Controller, LeaderSession, Reports, runner::ControllerRunner};
 use crate::{Author, FleetStore, LeadershipState, ProposeError, liveness::Liveness};
 
-/// How long one attempt to open a session may take.
+/// Timeout for one attempt to open a session.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// After that many failed attempts the replica hands leadership to another.
+/// Number of failed attempts to open a session after which the replica transfers leadership.
 const OPEN_ATTEMPTS: u32 = 3;
-/// So old what clocks have told may be when a session opens at it.
-const FRESH: Duration = Duration::from_millis(100);
-/// Pause between attempts.
+/// Maximum age of the majority wall-clock reading that is used to open a session.
+const MAX_CLOCK_AGE: Duration = Duration::from_millis(100);
+/// Delay between attempts to open a session.
 const OPEN_PAUSE: Duration = Duration::from_millis(200);
-/// Between two looks for a session that takes this one's place. Its fence holds meanwhile.
-const LOOK_REST: Duration = Duration::from_millis(10);
+/// Minimum interval between checks for a newer session. Fencing rejects the old session's proposals
+/// in the meantime.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Makes the controllers of a session; what they remember dies with it.
+/// Creates the controllers for a new session. Their in-memory state is discarded when the session
+/// closes.
 pub type ControllerSet = Arc<dyn Fn() -> Vec<Box<dyn Controller>> + Send + Sync>;
 
-/// What a [`Leader`] is made of.
+/// The dependencies of a [`Leader`].
 pub struct LeaderParts {
-    /// The log and the state.
+    /// The store for the replicated log and fleet state.
     pub ledger: FleetStore,
-    /// Who was heard from when; starts afresh with each session.
+    /// The last heartbeat time of each node. Reset when a session opens.
     pub liveness: Arc<Liveness>,
     /// The controllers to run.
     pub controllers: ControllerSet,
-    /// Where their last results go.
+    /// Receives the result of each controller's latest pass.
     pub reports: Reports,
-    /// Starts their tasks; nobody else's, who would wait while one plans.
+    /// Spawns controller tasks. Use a dedicated spawner, because planning can block other tasks on
+    /// it.
     pub spawner: Arc<dyn Spawner>,
-    /// This replica's name, for the journal.
+    /// This replica's name, as recorded in the event log.
     pub name: String,
-    /// Half of Raft's lease: how fresh a quorum's acknowledgement must be before an effect outside the log.
+    /// Half of the Raft lease: the maximum age of a quorum acknowledgement that still permits an
+    /// external side effect.
     pub half_lease: Duration,
 }
 
-/// Turns Raft's leadership into sessions.
+/// Opens a leader session and runs the controllers whenever this replica is the Raft leader.
 pub struct Leader {
     parts: LeaderParts,
     boot_id: String,
 }
 
 impl Leader {
-    /// `boot_id` tells two starts of one replica apart.
+    /// Creates the leader task. `boot_id` distinguishes restarts of the same replica.
     pub fn new(parts: LeaderParts, boot_id: String) -> Self {
         Self { parts, boot_id }
     }
 
-    /// Opens a session whenever this replica leads and ends it when it no longer does, until `stop`.
+    /// Opens a session when this replica gains leadership and closes it when leadership is lost.
+    /// Runs until `stop` is cancelled.
     pub async fn run(self, stop: CancellationToken) {
-        while let Some(Some(term)) = stop.run_until_cancelled(self.gained()).await {
+        while let Some(Some(term)) = stop.run_until_cancelled(self.wait_until_elected()).await {
             let leader = tokio::select! {
                 leader = self.open() => leader,
-                () = self.ousted(term) => None,
+                () = self.wait_until_deposed(term) => None,
                 () = stop.cancelled() => None,
             };
             match leader {
@@ -67,104 +72,109 @@ impl Leader {
         }
     }
 
-    /// Waits until this replica leads: in which term; none once the replica is gone. What a session needs to be opened is asked
-    /// for while a quorum confirms that it does.
-    async fn gained(&self) -> Option<u64> {
+    /// Waits until this replica is elected and returns the term, or `None` if the replica has shut
+    /// down. Does not wait for quorum confirmation, so that session setup can overlap with it.
+    async fn wait_until_elected(&self) -> Option<u64> {
         let mut leadership = self.parts.ledger.consensus().leadership();
-        let gained = leadership.wait_for(Leadership::is_elected).await;
-        gained.ok().map(|leadership| leadership.term)
+        let wait_until_elected = leadership.wait_for(Leadership::is_elected).await;
+        wait_until_elected.ok().map(|leadership| leadership.term)
     }
 
-    /// Waits until a quorum has answered this replica as the leader, for as long as it is believed to be one.
+    /// Waits until a quorum has confirmed this replica as the leader.
     async fn confirmed(&self) {
         let mut leadership = self.parts.ledger.consensus().leadership();
-        // An error means that the replica is gone: what is tried next says so.
+        // An error means that the replica has shut down, which the next operation reports.
         let _ = leadership.wait_for(|leadership| leadership.local).await;
     }
 
-    /// Waits until this replica is not even believed to lead in `term`, or is gone.
-    async fn ousted(&self, term: u64) {
+    /// Waits until this replica is no longer the elected leader of `term`, confirmed or not, or has
+    /// shut down.
+    async fn wait_until_deposed(&self, term: u64) {
         let mut leadership = self.parts.ledger.consensus().leadership();
         let _ = leadership.wait_for(|now| !now.is_elected() || now.term != term).await;
     }
 
-    /// Waits until this replica no longer leads in `term`, or is gone. Somebody else's term may have come and
-    /// gone between two looks.
+    /// Waits until this replica is no longer the confirmed leader of `term`, or has shut down.
+    /// Comparing terms detects another leader whose term began and ended between two checks.
     async fn lost(&self, term: u64) {
         let mut leadership = self.parts.ledger.consensus().leadership();
-        // An error means that the replica is gone, and its leadership with it.
+        // An error means that the replica has shut down, which also ends its leadership.
         let _ = leadership.wait_for(|now| !now.local || now.term != term).await;
     }
 
-    /// Waits until another session than `session` is open. One term can have two leaders, one after the
-    /// other, so that the term alone does not tell.
+    /// Waits until a newer session replaces `session`. Checking the term is not enough, because one
+    /// term can have two consecutive leaders.
     async fn superseded(&self, session: u64) {
-        let mut views = self.parts.ledger.paced_views(LOOK_REST);
+        let mut views = self.parts.ledger.paced_views(POLL_INTERVAL);
         let mut view = views.newest();
         while view.fleet.session().id.0 == session {
-            // None means that the replica is gone.
+            // `None` means that the replica has shut down.
             let Some(next) = views.next().await else { return };
             view = next;
         }
     }
 
-    /// Runs the controllers of `leader` until leadership ends.
+    /// Runs the session's controllers until leadership is lost.
     async fn serve(&self, leader: &LeaderSession, term: u64, stop: &CancellationToken) {
         let session = leader.session();
         tracing::info!(session, "session opened");
         let controllers = (self.parts.controllers)();
-        let driver = Driver::start(controllers, leader, &self.parts.reports, &self.parts.spawner);
+        let runner =
+            ControllerRunner::start(controllers, leader, &self.parts.reports, &self.parts.spawner);
         tokio::select! {
             () = self.lost(term) => {}
             () = self.superseded(session) => {}
             () = stop.cancelled() => {}
         }
-        // The controllers first: from here on none of them begins an effect.
+        // The controllers are cancelled first, so that none starts a side effect after this point.
         leader.end();
         self.parts.ledger.set_leadership_state(LeadershipState::Following);
-        driver.join().await;
+        runner.join().await;
         self.parts.reports.clear();
         tracing::info!(session, "session ended");
     }
 
-    /// Commits the session's opening entry, which is the barrier too: once it is applied here, so is
-    /// everything that any leader acknowledged before.
+    /// Commits the entry that opens the session. The entry is also a barrier: once this replica has
+    /// applied it, it has applied every write acknowledged by earlier leaders.
     async fn open(&self) -> Option<LeaderSession> {
         let store = &self.parts.ledger;
         store.set_leadership_state(LeadershipState::Opening);
-        let mut told = self.asked_meanwhile().await;
+        let mut prefetched_ms = self.prefetch_wall_clock().await;
         for attempt in 1..=OPEN_ATTEMPTS {
-            match self.try_open(told.take()).await {
+            match self.try_open(prefetched_ms.take()).await {
                 Ok(leader) => return Some(leader),
-                Err(error) => tracing::warn!(attempt, %error, "no session could be opened"),
+                Err(error) => tracing::warn!(attempt, %error, "cannot open a leader session"),
             }
             store.clock().sleep(OPEN_PAUSE).await;
         }
         let deadline = store.clock().now() + OPEN_TIMEOUT;
         if let Err(error) = store.consensus().hand_over(deadline).await {
-            tracing::warn!(%error, "no session, and nobody to hand leadership to");
+            tracing::warn!(%error, "cannot open a leader session or transfer leadership");
         }
         None
     }
 
-    /// A majority's clocks, asked while a quorum confirms that this replica leads; none if that took so long that they would
-    /// have to be asked again.
-    async fn asked_meanwhile(&self) -> Option<u64> {
+    /// Reads the majority wall clock while waiting for a quorum to confirm leadership. Returns
+    /// `None` if the read failed or the value is too old to use.
+    async fn prefetch_wall_clock(&self) -> Option<u64> {
         let clock = self.parts.ledger.clock();
         let begun = clock.now();
-        let asked = self.parts.ledger.consensus().majority_wall_clock(begun + OPEN_TIMEOUT);
-        let (told, ()) = futures::join!(asked, self.confirmed());
-        told.ok().filter(|_| clock.now().since(begun) <= FRESH)
+        let clock_read = self.parts.ledger.consensus().majority_wall_clock(begun + OPEN_TIMEOUT);
+        let (prefetched_ms, ()) = futures::join!(clock_read, self.confirmed());
+        prefetched_ms.ok().filter(|_| clock.now().since(begun) <= MAX_CLOCK_AGE)
     }
 
-    /// Opens a session at the time that a majority's clocks have `told`, or tell now.
-    async fn try_open(&self, told: Option<u64>) -> Result<LeaderSession, ProposeError> {
+    /// Opens a session at the prefetched majority wall-clock time, or reads that time first if none
+    /// is given.
+    async fn try_open(&self, prefetched_ms: Option<u64>) -> Result<LeaderSession, ProposeError> {
         let store = &self.parts.ledger;
         let deadline = store.clock().now() + OPEN_TIMEOUT;
-        let wall_clock_ms = match told {
-            Some(told) => told,
+        let wall_clock_ms = match prefetched_ms {
+            Some(prefetched_ms) => prefetched_ms,
             None => store.consensus().majority_wall_clock(deadline).await.map_err(|error| {
-                ProposeError::NotProposed { reason: format!("a majority's clocks: {error}") }
+                ProposeError::NotProposed {
+                    reason: format!("cannot read the clocks of a majority of replicas: {error}"),
+                }
             })?,
         };
         let open = OpenSession {

@@ -12,17 +12,17 @@ use crate::{
     testing::{START_MS, TestGroup},
 };
 
-/// (replica, session) of every pass.
+/// The replica ID and session ID of each pass.
 type Passes = Arc<Mutex<Vec<(u64, u64)>>>;
 
-/// Notes each pass.
-struct Witness {
+/// A controller that records each of its passes.
+struct PassRecorder {
     replica: u64,
     passes: Passes,
 }
 
 #[async_trait]
-impl Controller for Witness {
+impl Controller for PassRecorder {
     fn name(&self) -> &'static str {
         "witness"
     }
@@ -43,15 +43,15 @@ struct Replica {
     reports: Reports,
 }
 
-struct Bench {
+struct Fixture {
     group: TestGroup,
     passes: Passes,
     replicas: Vec<Replica>,
     stop: CancellationToken,
 }
 
-impl Bench {
-    /// Two replicas with their leaders, none elected.
+impl Fixture {
+    /// Starts two replicas and their leader tasks, without electing either.
     fn start() -> Self {
         let (group, passes, stop) = (TestGroup::new(), Passes::default(), CancellationToken::new());
         let replicas = [1, 2].map(|id| {
@@ -63,7 +63,7 @@ impl Bench {
                 liveness: Arc::clone(&liveness),
                 controllers: Arc::new(move || {
                     let passes = Arc::clone(&noted);
-                    vec![Box::new(Witness { replica: id, passes }) as Box<dyn Controller>]
+                    vec![Box::new(PassRecorder { replica: id, passes }) as Box<dyn Controller>]
                 }),
                 reports: reports.clone(),
                 spawner: SystemSpawner::current(),
@@ -89,120 +89,129 @@ impl Bench {
     }
 }
 
-/// Without it controllers of two leaders would run side by side, or none after a failover.
 #[tokio::test(flavor = "current_thread")]
-async fn controllers_live_and_die_with_their_session() {
-    let bench = Bench::start();
-    bench.group.advance(1).await;
+async fn controllers_run_only_during_their_leader_session() {
+    let fixture = Fixture::start();
+    fixture.group.advance(1).await;
     assert_eq!(
-        (bench.leadership_state(1), bench.take_passes()),
+        (fixture.leadership_state(1), fixture.take_passes()),
         (LeadershipState::Following, vec![])
     );
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(2).await;
-    let first = bench.session();
-    assert_eq!(bench.leadership_state(1), LeadershipState::Leading { session: first });
-    assert_eq!(bench.take_passes(), [(1, first); 3]);
-    assert_eq!(bench.replicas[0].reports.all().len(), 1);
-    assert_eq!(bench.replicas[0].liveness.session_opened_ms(), START_MS + 1_000);
-    bench.group.group.elect(Some(ReplicaId(2)));
-    bench.group.advance(2).await;
-    let second = bench.session();
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(2).await;
+    let first = fixture.session();
+    assert_eq!(fixture.leadership_state(1), LeadershipState::Leading { session: first });
+    assert_eq!(fixture.take_passes(), [(1, first); 3]);
+    assert_eq!(fixture.replicas[0].reports.all().len(), 1);
+    assert_eq!(fixture.replicas[0].liveness.session_opened_ms(), START_MS + 1_000);
+    fixture.group.group.elect(Some(ReplicaId(2)));
+    fixture.group.advance(2).await;
+    let second = fixture.session();
     assert!(second > first);
-    assert_eq!(bench.leadership_state(1), LeadershipState::Following);
-    assert_eq!(bench.take_passes(), [(2, second); 3]);
-    assert!(bench.replicas[0].reports.all().is_empty());
-    bench.stop.cancel();
-    bench.group.advance(2).await;
-    assert_eq!(bench.leadership_state(2), LeadershipState::Following);
-    assert_eq!(bench.take_passes(), []);
+    assert_eq!(fixture.leadership_state(1), LeadershipState::Following);
+    assert_eq!(fixture.take_passes(), [(2, second); 3]);
+    assert!(fixture.replicas[0].reports.all().is_empty());
+    fixture.stop.cancel();
+    fixture.group.advance(2).await;
+    assert_eq!(fixture.leadership_state(2), LeadershipState::Following);
+    assert_eq!(fixture.take_passes(), []);
 }
 
-/// Without it a leader that no quorum has answered yet would act, give its leadership away for want of answers, or go on from
-/// a time that was told long ago.
 #[tokio::test(flavor = "current_thread")]
-async fn a_session_opens_once_a_quorum_has_answered() {
-    let bench = Bench::start();
-    bench.group.group.elect_unconfirmed(ReplicaId(1));
-    bench.group.advance(30).await;
+async fn session_opens_only_after_quorum_confirms_leader() {
+    let fixture = Fixture::start();
+    fixture.group.group.elect_unconfirmed(ReplicaId(1));
+    fixture.group.advance(30).await;
     assert_eq!(
-        (bench.leadership_state(1), bench.take_passes()),
+        (fixture.leadership_state(1), fixture.take_passes()),
         (LeadershipState::Opening, vec![])
     );
-    assert_eq!(bench.group.group.leader(), Some(ReplicaId(1)), "it has handed nothing over");
-    bench.group.group.confirm();
-    bench.group.advance(1).await;
-    assert_eq!(bench.leadership_state(1), LeadershipState::Leading { session: bench.session() });
-    assert_eq!(bench.replicas[0].liveness.session_opened_ms(), START_MS + 30_000);
-    bench.group.group.elect_unconfirmed(ReplicaId(2));
-    bench.group.advance(1).await;
     assert_eq!(
-        (bench.leadership_state(1), bench.leadership_state(2)),
+        fixture.group.group.leader(),
+        Some(ReplicaId(1)),
+        "leadership must not be transferred"
+    );
+    fixture.group.group.confirm();
+    fixture.group.advance(1).await;
+    assert_eq!(
+        fixture.leadership_state(1),
+        LeadershipState::Leading { session: fixture.session() }
+    );
+    assert_eq!(fixture.replicas[0].liveness.session_opened_ms(), START_MS + 30_000);
+    fixture.group.group.elect_unconfirmed(ReplicaId(2));
+    fixture.group.advance(1).await;
+    assert_eq!(
+        (fixture.leadership_state(1), fixture.leadership_state(2)),
         (LeadershipState::Following, LeadershipState::Opening)
     );
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(1).await;
-    assert_eq!(bench.leadership_state(2), LeadershipState::Following);
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(1).await;
+    assert_eq!(fixture.leadership_state(2), LeadershipState::Following);
 }
 
-/// Without it a leader that lost and won an election between two looks would be fenced for ever: its
-/// controllers would propose under a session that is over, and nothing would notice.
+/// A leader that missed the interruption would keep proposing under a fenced session forever.
 #[tokio::test(flavor = "current_thread")]
-async fn a_tenure_that_was_interrupted_unseen_ends() {
-    let bench = Bench::start();
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(1).await;
-    let first = bench.session();
-    bench.group.group.elect(Some(ReplicaId(2)));
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(1).await;
-    assert!(bench.session() > first);
-    assert_eq!(bench.leadership_state(1), LeadershipState::Leading { session: bench.session() });
+async fn session_is_reopened_after_leadership_is_lost_and_quickly_regained() {
+    let fixture = Fixture::start();
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(1).await;
+    let first = fixture.session();
+    fixture.group.group.elect(Some(ReplicaId(2)));
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(1).await;
+    assert!(fixture.session() > first);
+    assert_eq!(
+        fixture.leadership_state(1),
+        LeadershipState::Leading { session: fixture.session() }
+    );
 }
 
-/// Without it the same could happen within one term, which two leaders can bear one after the other.
+/// One term can have two consecutive leaders, so the term alone does not reveal the newer session.
 #[tokio::test(flavor = "current_thread")]
-async fn a_session_that_another_superseded_ends() {
-    let bench = Bench::start();
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(1).await;
+async fn superseded_session_is_closed_and_reopened() {
+    let fixture = Fixture::start();
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(1).await;
     let open = OpenSession { replica: "other".to_owned(), ..OpenSession::default() };
-    let store = &bench.replicas[0].store;
+    let store = &fixture.replicas[0].store;
     let author = Author::caller("replica:other");
     let deadline = store.clock().now() + OPEN_TIMEOUT;
     let other = store.propose(Kind::OpenSession(open), &author, deadline).await.unwrap();
-    bench.take_passes();
-    bench.group.advance(1).await;
-    assert!(bench.session() > other.accepted.session, "it opened one of its own again");
-    assert!(bench.take_passes().iter().all(|&(_, session)| session == bench.session()));
+    fixture.take_passes();
+    fixture.group.advance(1).await;
+    assert!(fixture.session() > other.accepted.session, "the leader must open a new session");
+    assert!(fixture.take_passes().iter().all(|&(_, session)| session == fixture.session()));
 }
 
-/// Without it a leader that cannot commit would hold the fleet up, or spin.
 #[tokio::test(flavor = "current_thread")]
-async fn a_leader_that_cannot_open_its_session_hands_over() {
-    let bench = Bench::start();
-    bench.group.group.fault([LocalFault::Refuse, LocalFault::Lose, LocalFault::Lose]);
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(2).await;
-    assert_eq!(bench.group.group.leader(), Some(ReplicaId(2)));
-    assert_eq!(bench.leadership_state(2), LeadershipState::Leading { session: bench.session() });
-    assert_eq!(bench.leadership_state(1), LeadershipState::Following);
+async fn leader_transfers_leadership_if_session_cannot_be_opened() {
+    let fixture = Fixture::start();
+    fixture.group.group.fault([LocalFault::Refuse, LocalFault::Lose, LocalFault::Lose]);
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(2).await;
+    assert_eq!(fixture.group.group.leader(), Some(ReplicaId(2)));
+    assert_eq!(
+        fixture.leadership_state(2),
+        LeadershipState::Leading { session: fixture.session() }
+    );
+    assert_eq!(fixture.leadership_state(1), LeadershipState::Following);
 }
 
-/// Without it an attempt whose answer was lost would leave a session open that nobody serves.
 #[tokio::test(flavor = "current_thread")]
-async fn a_lost_answer_opens_a_second_session() {
-    let bench = Bench::start();
-    bench.group.group.fault([LocalFault::DropAnswer]);
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(2).await;
-    assert_eq!(bench.leadership_state(1), LeadershipState::Leading { session: bench.session() });
-    assert_eq!(bench.session(), 2);
+async fn lost_open_session_response_is_retried_with_new_session() {
+    let fixture = Fixture::start();
+    fixture.group.group.fault([LocalFault::DropAnswer]);
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(2).await;
+    assert_eq!(
+        fixture.leadership_state(1),
+        LeadershipState::Leading { session: fixture.session() }
+    );
+    assert_eq!(fixture.session(), 2);
 }
 
-/// Without it a leader that is cut off, which nobody tells, would go on giving machines back.
 #[tokio::test(flavor = "current_thread")]
-async fn a_leader_without_a_quorum_touches_nothing_outside_the_log() {
+async fn lease_check_fails_without_quorum_or_after_session_closes() {
     let group = TestGroup::new();
     let (store, session) = group.leading(1);
     let leader = LeaderSession::new(session, store, Duration::from_millis(300));
@@ -215,17 +224,16 @@ async fn a_leader_without_a_quorum_touches_nothing_outside_the_log() {
     assert!(leader.check_lease().is_err());
 }
 
-/// Without it deadlines would move with every change of leader, or by the jump of one wall clock.
 #[tokio::test(flavor = "current_thread")]
-async fn log_time_goes_on_over_a_failover() {
-    let bench = Bench::start();
-    bench.group.group.elect(Some(ReplicaId(1)));
-    bench.group.advance(100).await;
-    bench.group.group.elect(None);
-    bench.group.advance(3).await;
-    bench.group.group.elect(Some(ReplicaId(2)));
-    bench.group.advance(1).await;
-    let clock: &Clock = &bench.group.clock;
-    assert_eq!(bench.replicas[1].store.log_time_ms(), clock.wall_ms());
-    assert_eq!(bench.replicas[1].liveness.session_opened_ms(), START_MS + 103_000);
+async fn log_time_is_continuous_across_failover() {
+    let fixture = Fixture::start();
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.advance(100).await;
+    fixture.group.group.elect(None);
+    fixture.group.advance(3).await;
+    fixture.group.group.elect(Some(ReplicaId(2)));
+    fixture.group.advance(1).await;
+    let clock: &Clock = &fixture.group.clock;
+    assert_eq!(fixture.replicas[1].store.log_time_ms(), clock.wall_ms());
+    assert_eq!(fixture.replicas[1].liveness.session_opened_ms(), START_MS + 103_000);
 }

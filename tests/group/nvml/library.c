@@ -1,16 +1,16 @@
-/* NVIDIA's library for a machine without its GPUs: three GPUs that are as a file says, a line each.
+/* A fake NVML library with three GPUs. A state file controls them, with one directive per line:
  *
- *   lost GPU              it does not answer
- *   xid GPU CODE          it has an error, which is told once
- *   recovery GPU ACTION   what the driver wants done
- *   busy GPU COUNT        so many programs use it
- *   hot GPU               it slows down because of heat
- *   hidden GPU            it provides no metrics and no process list, like one with MIG or a virtual one
- *   init 0 RESULT         the library does not start, with that result
+ *   lost GPU              the GPU does not respond
+ *   xid GPU CODE          the GPU reports this XID once
+ *   recovery GPU ACTION   the recovery action that the driver requests
+ *   busy GPU COUNT        the number of processes that use the GPU
+ *   hot GPU               the GPU is thermally throttled
+ *   hidden GPU            the GPU provides no metrics and no process list, like a MIG or virtual GPU
+ *   init 0 RESULT         initialization fails with this result
  *
- * While a program has the library open, there is a file of the same name with .open behind it.
+ * While a process has the library open, a file exists with the state file's name and the suffix .open.
  *
- * GPU 1 tells nobody how much memory it has. Only what the agent calls is here, as nvml.h declares it. */
+ * GPU 1 does not report its memory size. Only the functions that the agent calls are defined, as in nvml.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,9 +34,9 @@ struct field {
 
 static int gpus[GPUS] = {0, 1, 2};
 static int watched[GPUS];
-static int told[GPUS];
+static int reported[GPUS];
 
-/* What the file says of a GPU under a word; -1: nothing. */
+/* Returns the value of directive `word` for a GPU, or -1 if the state file has none. */
 static int state(const char *word, int gpu)
 {
     const char *path = getenv("NAVARCH_TEST_GPUS");
@@ -158,8 +158,8 @@ int nvmlEventSetWait_v2(void *set, struct event *event, unsigned limit_ms)
             int code = state("xid", gpu);
             if (watched[gpu] && state("lost", gpu) >= 0)
                 return GPU_IS_LOST;
-            if (watched[gpu] && code >= 0 && !told[gpu]) {
-                told[gpu] = 1;
+            if (watched[gpu] && code >= 0 && !reported[gpu]) {
+                reported[gpu] = 1;
                 *event = (struct event){&gpus[gpu], EVENT_XID, (unsigned long long)code, ~0u, ~0u};
                 return SUCCESS;
             }

@@ -1,4 +1,4 @@
-//! A real agent on a machine whose GPUs are those of a small library in the place of NVIDIA's.
+//! Tests of a real agent with a stub NVML library that simulates its GPUs.
 
 mod unknown;
 
@@ -23,11 +23,11 @@ use navarch_chaos::{
 use navarch_host::SystemSpawner;
 use navarch_proto::api;
 
-use crate::group::{LIMIT, Turn, group, workloads::said};
+use crate::group::{LIMIT, Turn, group, workloads::cli_output};
 
 const NODE: &str = "rack-7";
 
-/// Compiles the library into a folder under the name that the agent looks for.
+/// Compiles the stub library into `folder` as `libnvidia-ml.so.1`.
 fn compile(folder: &Path) {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/group/nvml/library.c");
     let library = folder.join("libnvidia-ml.so.1");
@@ -40,7 +40,8 @@ fn compile(folder: &Path) {
     assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
 }
 
-/// An agent with those GPUs, which are as a file says; the file, and the process.
+/// Starts an agent with the stub library. Returns the file that controls the GPUs' state, and the
+/// process.
 fn agent(group: &Group, program: &Path, (node_id, more): (&str, &[&str])) -> (PathBuf, Process) {
     let folder = group.directory().join("nvml");
     fs::create_dir_all(&folder).unwrap();
@@ -71,17 +72,16 @@ async fn node(client: &Client, node_id: &str) -> Result<api::NodeInfo, String> {
     answer.map_err(|error| error.to_string())?.message.node.ok_or_else(|| "none".to_owned())
 }
 
-/// Without it a GPU that keeps its memory figures to itself would keep a machine out, the loss of one GPU would hide the errors of
-/// the others, a GPU that waits for its reset would get work, or one of the newer GPUs could be slow of heat unnoticed.
 #[tokio::test]
-async fn errors_are_told_whatever_one_gpu_does() {
+async fn agent_reports_gpu_errors_when_another_gpu_is_lost_or_hides_metrics() {
     let turn = Turn::take().await;
     let options = group();
     let program = options.program.clone();
     let group = Group::start(&turn.host, options).await.unwrap();
     let client = group.client().unwrap();
     let (gpus, agent) = agent(&group, &program, (NODE, &[]));
-    // Its first check is over: else that one could find the lost GPU before the driver tells of the error.
+    // The test waits for the first health check, which could otherwise find the lost GPU before the
+    // XID arrives.
     let registered = until(&turn.host, "a healthy node", LIMIT, || async {
         let node = node(&client, NODE).await?;
         let is_healthy = node.health_status() == api::HealthStatus::Healthy;
@@ -91,7 +91,7 @@ async fn errors_are_told_whatever_one_gpu_does() {
     let memory: Vec<_> = registered.gpus.iter().map(|gpu| gpu.memory_total >> 30).collect();
     assert_eq!(memory, [80, 0, 80], "{}", agent.log_tail());
 
-    // The driver says that one is lost, and then an error of another.
+    // The driver reports GPU 2 as lost and then an XID on GPU 1.
     fs::write(&gpus, "lost 2\nxid 1 48\n").unwrap();
     let event = until(&turn.host, "the error", LIMIT, || async {
         node(&client, NODE).await?.health_event.ok_or_else(|| "no event".to_owned())
@@ -100,22 +100,25 @@ async fn errors_are_told_whatever_one_gpu_does() {
     assert_eq!((event.code, event.gpu_index, &*event.gpu_uuid), (48, 1, "GPU-test-1"));
 
     fs::write(&gpus, "hot 1\nrecovery 0 1\n").unwrap();
-    until(&turn.host, "heat, and what the driver wants", LIMIT, || async {
-        let explained = said(&group.addresses().join(","), &format!("explain node {NODE}")).await;
-        let is_told =
+    until(&turn.host, "the thermal and recovery action findings", LIMIT, || async {
+        let explained =
+            cli_output(&group.addresses().join(","), &format!("explain node {NODE}")).await;
+        let is_reported =
             ["critical-temperature", "gpu-wants-repair"].map(|rule| explained.contains(rule));
-        if is_told == [true; 2] { Ok(()) } else { Err(explained) }
+        if is_reported == [true; 2] { Ok(()) } else { Err(explained) }
     })
     .await
     .unwrap();
 }
 
-/// A group whose pool `lab` has one machine, without an agent; and the machine's id.
+/// Starts a group whose pool `lab` has one machine without an agent. Also returns a client, the
+/// binary's path and the machine's ID.
 async fn one_machine(turn: &Turn) -> (Group, Client, PathBuf, String) {
     one_machine_with(turn, &[], "").await
 }
 
-/// The same with more keys for the server, and for the pool, where each follows a comma.
+/// Like `one_machine`, with additional server settings and pool keys. `keys` must start with a
+/// comma.
 async fn one_machine_with(
     turn: &Turn,
     server: &[&str],
@@ -138,17 +141,17 @@ pools:
     let program = options.program.clone();
     let group = Group::start(&turn.host, options).await.unwrap();
     let client = group.client().unwrap();
-    // The machine's agent is the one that is started here.
+    // The simulated agent must not boot, because the test starts a real agent for the machine.
     let fault = ("/v1/admin/cloud-fault", r#"{"kind": "never-boots"}"#);
     http::put(&turn.host, &group.cloud_address(), fault, LIMIT).await.unwrap();
-    // A pool with a preflight is configured only after the group has reached level 1.
+    // A pool with a preflight check is configured only after the group has reached feature level 1.
     let scaled = until(&turn.host, "the pool", LIMIT, || async {
-        let scaled = said(&group.addresses().join(","), "pool scale lab --nodes 1").await;
+        let scaled = cli_output(&group.addresses().join(","), "pool scale lab --nodes 1").await;
         if scaled.starts_with("0 ") { Ok(()) } else { Err(scaled) }
     });
     scaled.await.unwrap();
-    let bought = until(&turn.host, "a machine", LIMIT, || machines(&client)).await.unwrap();
-    let id = bought[0].clone();
+    let launched = until(&turn.host, "a machine", LIMIT, || machines(&client)).await.unwrap();
+    let id = launched[0].clone();
     (group, client, program, id)
 }
 
@@ -156,12 +159,16 @@ async fn machines(client: &Client) -> Result<Vec<String>, String> {
     let request = api::ListInstancesRequest::default();
     let answer = client.call::<ListInstances>(request, &CallOptions::default()).await;
     let instances = answer.map_err(|error| error.to_string())?.message.instances;
-    let bought: Vec<_> = instances.into_iter().map(|one| one.provider_ref).collect();
-    if bought.iter().any(|id| !id.is_empty()) { Ok(bought) } else { Err(format!("{bought:?}")) }
+    let launched: Vec<_> = instances.into_iter().map(|one| one.provider_ref).collect();
+    if launched.iter().any(|id| !id.is_empty()) {
+        Ok(launched)
+    } else {
+        Err(format!("{launched:?}"))
+    }
 }
 
-/// Answers at a socket as `navarch-repair.socket` does: with the program that comes with the units, and others in the place of those
-/// that it calls. `nvidia-smi` leaves a trace, unless somebody has the GPUs open.
+/// Emulates `navarch-repair.socket` with the real repair script and stubs for the tools that it
+/// calls. The `nvidia-smi` stub writes a marker file unless the GPUs are open.
 fn repair_socket(folder: &Path, gpus: &Path) -> PathBuf {
     let programs = folder.join("programs");
     fs::create_dir_all(&programs).unwrap();
@@ -189,10 +196,8 @@ fn repair_socket(folder: &Path, gpus: &Path) -> PathBuf {
     path
 }
 
-/// Without it a machine would be bought for each GPU that needs a reset; the reset would end the work on the machine, or fail because
-/// the agent has the GPUs open itself.
 #[tokio::test]
-async fn an_agent_resets_idle_gpus_and_the_machine_stays() {
+async fn agent_resets_gpus_once_idle_and_machine_is_not_replaced() {
     let turn = Turn::take().await;
     let (group, client, program, id) = one_machine(&turn).await;
     let folder = group.directory().join("nvml");
@@ -210,7 +215,7 @@ async fn an_agent_resets_idle_gpus_and_the_machine_stays() {
     .await
     .unwrap();
     let trace = folder.join("gpus.reset");
-    assert!(!trace.exists(), "a program is at work");
+    assert!(!trace.exists(), "the reset must wait while a process uses the GPUs");
 
     fs::write(&gpus, "xid 2 95\n").unwrap();
     until(&turn.host, "the reset", LIMIT, || async {
@@ -220,17 +225,16 @@ async fn an_agent_resets_idle_gpus_and_the_machine_stays() {
     })
     .await
     .unwrap();
-    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was bought");
-    let history = said(&group.addresses().join(","), "gpu history GPU-test-2").await;
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no replacement must be launched");
+    let history = cli_output(&group.addresses().join(","), "gpu history GPU-test-2").await;
     for expected in ["xid 95", "unhealthy", "repaired", "reset-gpu", &id] {
         assert!(history.contains(expected), "{expected}: {history}");
     }
 }
 
-/// Without it a machine would restart again and again for one fault, or be replaced while it starts. A file with the id of the boot
-/// stands for the kernel's.
+/// A file in the test directory replaces the kernel's boot ID.
 #[tokio::test]
-async fn a_machine_is_restarted_once_and_its_next_agent_says_so() {
+async fn reboot_repair_runs_once_and_is_confirmed_by_the_restarted_agent() {
     let turn = Turn::take().await;
     let (group, client, program, id) = one_machine(&turn).await;
     let folder = group.directory().join("nvml");
@@ -267,8 +271,8 @@ async fn a_machine_is_restarted_once_and_its_next_agent_says_so() {
     .await
     .unwrap();
     assert_eq!(fs::read_to_string(&restarts).unwrap().lines().count(), 1);
-    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was bought");
+    assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no replacement must be launched");
     let commands =
-        said(&group.addresses().join(","), &format!("command list {id} --output json")).await;
-    assert!(commands.contains("the machine has restarted, and 3 GPUs answer"), "{commands}");
+        cli_output(&group.addresses().join(","), &format!("command list {id} --output json")).await;
+    assert!(commands.contains("the machine has restarted, and 3 GPUs respond"), "{commands}");
 }

@@ -1,13 +1,13 @@
-//! A driver that does not start, and readings that the driver does not provide.
+//! Tests of a GPU driver that fails to start or does not provide some readings.
 
 use navarch::client::rpc::GetNodeMetrics;
 
 use super::*;
 
 const FREQUENT_CHECKS: &[&str] = &["health_check_interval: 1s"];
-/// `NVML_ERROR_DRIVER_NOT_LOADED`.
+/// Makes initialization fail with `NVML_ERROR_DRIVER_NOT_LOADED`.
 const NOT_LOADED: &str = "init 0 9\n";
-/// `NVML_ERROR_LIB_RM_VERSION_MISMATCH`.
+/// Makes initialization fail with `NVML_ERROR_LIB_RM_VERSION_MISMATCH`.
 const MISMATCH: &str = "init 0 18\n";
 
 /// Sets the state of the GPUs before the agent starts, and returns the agent's folder.
@@ -21,7 +21,7 @@ fn prepare(group: &Group, state: &str) -> PathBuf {
 /// Waits until the output of a command contains every part.
 async fn until_printed(turn: &Turn, group: &Group, command: &str, parts: &[&str]) {
     let printed = until(&turn.host, command, LIMIT, || async {
-        let output = said(&group.addresses().join(","), command).await;
+        let output = cli_output(&group.addresses().join(","), command).await;
         if parts.iter().all(|part| output.contains(part)) { Ok(()) } else { Err(output) }
     });
     printed.await.unwrap();
@@ -38,7 +38,7 @@ async fn until_healthy(turn: &Turn, client: &Client, id: &str, gpus: usize) {
 }
 
 #[tokio::test]
-async fn machine_takes_no_work_until_its_late_driver_runs_and_is_not_replaced() {
+async fn node_with_late_gpu_driver_is_held_back_but_not_replaced() {
     let turn = Turn::take().await;
     let health = ", health: {auto_replace: true, preflight: check-gpus}";
     let (group, client, program, id) = one_machine_with(&turn, FREQUENT_CHECKS, health).await;
@@ -67,7 +67,7 @@ async fn machine_takes_no_work_until_its_late_driver_runs_and_is_not_replaced() 
 }
 
 #[tokio::test]
-async fn machine_without_gpus_is_healthy_with_a_library_that_does_not_start() {
+async fn node_without_gpus_is_healthy_when_nvml_fails_to_initialize() {
     let turn = Turn::take().await;
     let options = group();
     let program = options.program.clone();
@@ -80,7 +80,7 @@ async fn machine_without_gpus_is_healthy_with_a_library_that_does_not_start() {
 }
 
 #[tokio::test]
-async fn hidden_readings_stay_unknown_and_a_reset_waits_for_the_process_list() {
+async fn unavailable_gpu_metrics_are_unknown_and_reset_needs_process_list() {
     let turn = Turn::take().await;
     let (group, client, program, id) = one_machine(&turn).await;
     let folder = prepare(&group, "hidden 0\n");

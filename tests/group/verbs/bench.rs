@@ -1,4 +1,4 @@
-//! The benchmarks, at their smallest sizes. No speed is checked.
+//! Runs the `bench` commands at their smallest sizes, without checking performance.
 
 use navarch_chaos::proc::{Group, GroupOptions};
 use serde_json::json;

@@ -10,8 +10,9 @@ use crate::group::{LIMIT, Turn};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_navarch");
 
-/// Runs command lines against one group, in a folder of its own. A verb counts as run only through a method that also checks its
-/// effect. Effects are given as patterns of JSON output; see [`matches`].
+/// Runs CLI commands against one group, in a temporary directory. A command counts as covered only
+/// through a method that also checks its effect. Effects are patterns over JSON output; see
+/// [`matches`].
 pub(super) struct Cli<'a> {
     pub(super) turn: &'a Turn,
     pub(super) verbs: &'a VerbTree,
@@ -133,7 +134,8 @@ fn matches(output: &Value, pattern: &Value) -> bool {
     }
 }
 
-/// An object may have more keys than its pattern, and a list more items. An empty pattern matches only an empty value.
+/// Returns whether `value` contains `pattern`. Objects may have extra keys and lists extra items.
+/// An empty pattern matches only an empty value.
 fn includes(value: &Value, pattern: &Value) -> bool {
     match (value, pattern) {
         (Value::Object(fields), Value::Object(wanted)) if !wanted.is_empty() => {

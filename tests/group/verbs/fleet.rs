@@ -1,4 +1,4 @@
-//! Verbs about pools, instances, GPUs, breakers and tokens, against the fake cloud.
+//! Covers the CLI commands for pools, instances, GPUs, breakers and tokens, against the fake cloud.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use tokio::{
 };
 
 use super::cli::{Cli, text};
-use crate::group::{LIMIT, pools::dealings};
+use crate::group::{LIMIT, pools::launches_and_terminations};
 
 pub(super) async fn run(cli: &Cli<'_>, group: &Group) {
     let adopted = adopt(cli, group).await;
@@ -54,9 +54,9 @@ async fn adopt(cli: &Cli<'_>, group: &Group) -> String {
     assert_eq!(tags["navarch.instance"], adopted["instance_id"]);
     assert_eq!(tags["navarch.cluster"], cli.output("status").await["cluster_id"]);
     // The cloud finds both machines by the cluster's tag.
-    let listed = json!([{"topic": "list machines", "text": "2 of this group", "passed": true}]);
+    let listed = json!([{"topic": "list machines", "text": "2 in this group", "passed": true}]);
     cli.shows("provider check cloud", listed).await;
-    let [launched, terminated] = dealings(cli.host(), group).await;
+    let [launched, terminated] = launches_and_terminations(cli.host(), group).await;
     assert_eq!((launched.len(), terminated.len()), (2, 0));
     id
 }
@@ -64,7 +64,7 @@ async fn adopt(cli: &Cli<'_>, group: &Group) -> String {
 async fn terminate(cli: &Cli<'_>, group: &Group, id: &str) {
     let (line, probe) = (format!("instance terminate {id}"), format!("instance get {id}"));
     cli.causes(&line, &probe, json!({"state": "INSTANCE_STATE_TERMINATED"})).await;
-    assert!(dealings(cli.host(), group).await[1].contains("own"));
+    assert!(launches_and_terminations(cli.host(), group).await[1].contains("own"));
     cli.wait("pool get a", json!({"running": 2, "occupancy": 2})).await;
 }
 
@@ -95,7 +95,7 @@ async fn pools(cli: &Cli<'_>, group: &Group) {
     cli.causes("pool report jobs --queue-depth 1", "pool get jobs", json!({"running": 1})).await;
     cli.shows("pool get a", json!({"name": "a", "target": 3})).await;
     cli.shows("pool list", json!([{"name": "a", "size": 3}, {"name": "jobs", "size": 1}])).await;
-    // A launch that finds no capacity pauses launches, which gives `pool retry` something to end.
+    // A capacity error pauses launches, which `pool retry` then resumes.
     let plan = ("/v1/faults", r#"{"faults": [{"kind": "no_capacity"}]}"#);
     http::put(cli.host(), &group.cloud_address(), plan, LIMIT).await.unwrap();
     cli.output("pool scale a --nodes 4").await;

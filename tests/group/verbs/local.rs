@@ -1,4 +1,4 @@
-//! Verbs that need no group.
+//! Covers the CLI commands that need no group.
 
 use std::{fs, net::TcpListener};
 
@@ -46,7 +46,8 @@ async fn scenarios(cli: &Cli<'_>) {
 }
 
 async fn dev(cli: &Cli<'_>) {
-    // The fake cloud listens 50 above the replica's port, and the peer port is 100 above it.
+    // `navarch dev` also uses the replica's port plus 50 for the fake cloud and plus 100 for the
+    // peer port.
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let mut ports = free_ports(8).unwrap().into_iter();
     let port = ports.find(|port| is_free(port + 50) && is_free(port + 100)).unwrap().to_string();

@@ -1,5 +1,5 @@
-//! Runs every verb of the CLI successfully and checks its effect. The binary names its verbs, so a new one fails this test until it
-//! has a run here.
+//! Runs every CLI command successfully and checks its effect. The list of commands comes from the
+//! binary, so a new command fails this test until it is covered here.
 
 mod bench;
 mod cli;
@@ -15,7 +15,7 @@ use serde_json::json;
 use self::{cli::Cli, verb_tree::VerbTree};
 use crate::group::{Turn, group};
 
-/// The fake cloud speaks the API of AWS, because only that provider type can adopt a machine.
+/// The fake cloud emulates AWS, because only that provider type can adopt a machine.
 const CLOUD: CloudApi = CloudApi::Aws;
 
 const POOLS: &str = "
@@ -25,10 +25,10 @@ pools:
 ";
 
 #[tokio::test]
-async fn every_verb_runs_and_has_its_effect() {
+async fn every_cli_command_succeeds_and_takes_effect() {
     let turn = Turn::take().await;
     let verbs = VerbTree::of_binary();
-    // Benchmarks leave silent nodes behind, so they get a group of their own.
+    // Benchmarks leave silent nodes behind, so they use a separate group.
     tokio::join!(Box::pin(with_a_fleet(&turn, &verbs)), Box::pin(bench::run(&turn, &verbs)),);
     let missing = verbs.without_a_run();
     assert!(missing.is_empty(), "add a run to tests/group/verbs for each of: {missing:?}");

@@ -1,4 +1,4 @@
-//! Verbs about one node, with a real agent.
+//! Covers the CLI commands for a single node, with a real agent.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! Verbs that change the group itself. The restore comes last, because it leaves one replica.
+//! Covers the CLI commands that change the group itself. The restore runs last because it leaves
+//! only one replica.
 
 use navarch_chaos::proc::Group;
 use serde_json::json;
@@ -20,7 +21,7 @@ async fn membership(cli: &Cli<'_>, group: &mut Group) {
     cli.causes(&line, "status", json!({"leader": follower})).await;
 
     let fourth = group.start_another().unwrap();
-    navarch_chaos::until(cli.host(), "the start of r4", LIMIT, || group.standing(fourth))
+    navarch_chaos::until(cli.host(), "the start of r4", LIMIT, || group.view(fourth))
         .await
         .unwrap();
     let line = format!("replica add r4 {}", group.peer_address(fourth));

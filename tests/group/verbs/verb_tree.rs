@@ -7,16 +7,18 @@ use std::{
 /// The name of the binary, which is the root of the tree.
 const ROOT: &str = "navarch";
 
-/// The commands of the binary, and which of them were run.
+/// The binary's command tree, and the commands that the test has run.
 pub(super) struct VerbTree {
-    /// Maps a command and a word to the subcommand. An alias leads to the same subcommand as its verb.
+    /// Maps a command and a word to the subcommand. An alias leads to the same subcommand as its
+    /// verb.
     edges: BTreeMap<(String, String), String>,
     run: RefCell<BTreeSet<String>>,
 }
 
 impl VerbTree {
-    /// Reads the tree from the bash completion script. Unlike `--help`, it also names hidden verbs: `all_subcommands` in
-    /// `aot/shells/bash.rs` of `clap_complete` writes `PARENT,WORD)` and `cmd="CHILD"` for every subcommand.
+    /// Reads the tree from the bash completion script. Unlike `--help`, it also names hidden verbs:
+    /// `all_subcommands` in `aot/shells/bash.rs` of `clap_complete` writes `PARENT,WORD)` and
+    /// `cmd="CHILD"` for every subcommand.
     pub(super) fn of_binary() -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));
         let script = command.args(["completion", "bash"]).output().unwrap().stdout;
@@ -46,7 +48,8 @@ impl VerbTree {
         let (mut missing, mut open) = (Vec::new(), vec![(ROOT, ROOT.to_owned())]);
         while let Some((command, typed)) = open.pop() {
             let before = open.len();
-            // Clap repeats the whole tree below each `help`, which is one verb that all commands share.
+            // Clap repeats the whole tree below each `help`, which is one verb that all commands
+            // share.
             let children = self.children(command).filter(|(word, _)| *word != "help");
             open.extend(children.map(|(word, child)| (child, format!("{typed} {word}"))));
             if open.len() == before && !self.run.borrow().contains(command) {
@@ -63,7 +66,7 @@ impl VerbTree {
 }
 
 #[test]
-fn a_verb_is_missing_until_it_or_its_alias_is_recorded() {
+fn cli_command_counts_as_uncovered_until_it_or_an_alias_is_run() {
     let verbs = VerbTree::of_binary();
     let is_missing = |verb: &str| verbs.without_a_run().contains(&format!("navarch {verb}"));
     assert!(is_missing("gpu forgive") && is_missing("man-pages") && !is_missing("gpu"));

@@ -21,41 +21,43 @@ use super::{
 use crate::{
     history::{Operation, Value},
     host::Host,
-    load::Scribe,
+    load::ClientRecorder,
 };
 
-/// Limit of a write. Far above any failover: what has no answer by then may take effect at any later time.
+/// Timeout for a write. Much longer than any failover. A write that times out may still take effect
+/// later.
 const WRITE_LIMIT: Duration = Duration::from_secs(25);
-/// Limit of a read: the replica may be down.
+/// Timeout for a read. It is short because the replica may be down.
 const READ_LIMIT: Duration = Duration::from_secs(2);
-/// Every so many calls of a register's first client it reads alone, so that the history can be searched in parts.
-const ALONE_EVERY: u64 = 200;
+/// One in this many calls of a register's first client is an exclusive read, at which the history
+/// can be split for searching.
+const EXCLUSIVE_READ_EVERY: u64 = 200;
 
-/// One of the clients of a register, one call after the other.
+/// A client that reads and writes one register sequentially.
 pub(super) struct RegisterClient {
     pub(super) host: Host,
     pub(super) clients: RegisterClients,
     pub(super) fleet: RegisterFleet,
     pub(super) register: Register,
-    pub(super) scribe: Scribe,
-    /// Writes of the register so far, by all of its clients.
+    pub(super) recorder: ClientRecorder,
+    /// The number of writes to the register by all of its clients.
     pub(super) writes: Arc<AtomicU64>,
-    /// Held by each call of the register's clients, by one that reads alone for itself.
+    /// A lock that ordinary calls hold shared and the periodic exclusive read holds exclusively.
     pub(super) calls: Arc<RwLock<()>>,
-    /// Which of the register's clients it is.
+    /// The index of this client among the register's clients.
     pub(super) number: usize,
-    /// Between two calls.
+    /// The delay between calls.
     pub(super) pause: Duration,
 }
 
 impl RegisterClient {
-    /// Writes and reads until `stop`: two reads follow each write, each of another replica.
+    /// Alternates one write with two reads from different replicas until `stop` is canceled.
     pub(super) async fn run(self, stop: CancellationToken) {
         for turn in 0_u64.. {
             if stop.is_cancelled() {
                 return;
             }
-            if self.number == 0 && turn % ALONE_EVERY == ALONE_EVERY - 1 {
+            if self.number == 0 && turn % EXCLUSIVE_READ_EVERY == EXCLUSIVE_READ_EVERY - 1 {
                 let _alone = self.calls.write().await;
                 self.read(turn).await;
             } else {
@@ -72,12 +74,12 @@ impl RegisterClient {
     async fn write(&self) {
         let number = self.writes.fetch_add(1, Ordering::Relaxed) + 1;
         let (key, value) = (self.register.key(), self.register.value(number));
-        let call = self.scribe.asks(Operation::Write { key, value });
-        let told = self.set(value).await;
-        self.scribe.is_told(call, told.as_ref().map(|index| (None, *index)));
+        let call = self.recorder.record_request(Operation::Write { key, value });
+        let response = self.set(value).await;
+        self.recorder.record_response(call, response.as_ref().map(|index| (None, *index)));
     }
 
-    /// Answers the index that the answer reflects.
+    /// Writes `value` to the register and returns the log index of the response.
     async fn set(&self, value: u64) -> Result<Option<u64>, CallError> {
         let (client, options) = (&self.clients.all, CallOptions::within(WRITE_LIMIT));
         match self.register {
@@ -88,12 +90,18 @@ impl RegisterClient {
                     hold_ms: None,
                     ..Default::default()
                 };
-                client.call::<ScalePool>(request, &options).await.map(|told| told.applied_index)
+                client
+                    .call::<ScalePool>(request, &options)
+                    .await
+                    .map(|response| response.applied_index)
             }
             Register::Spec => {
                 let yaml = self.fleet.yaml(value);
                 let request = api::ApplyFleetRequest { yaml, ..Default::default() };
-                client.call::<ApplyFleet>(request, &options).await.map(|told| told.applied_index)
+                client
+                    .call::<ApplyFleet>(request, &options)
+                    .await
+                    .map(|response| response.applied_index)
             }
         }
     }
@@ -102,10 +110,10 @@ impl RegisterClient {
         let replicas = self.clients.each.len().max(1);
         let turn = usize::try_from(turn).unwrap_or(0).wrapping_add(self.number);
         let client = self.clients.each.get(turn % replicas).unwrap_or(&self.clients.all);
-        let call = self.scribe.asks(Operation::Read { key: self.register.key() });
+        let call = self.recorder.record_request(Operation::Read { key: self.register.key() });
         let request = api::GetPoolRequest { name: self.register.pool() };
-        let told = client.call::<GetPool>(request, &CallOptions::within(READ_LIMIT)).await;
-        let told = told.as_ref().map(|answer| {
+        let response = client.call::<GetPool>(request, &CallOptions::within(READ_LIMIT)).await;
+        let response = response.as_ref().map(|answer| {
             let pool = answer.message.pool.as_ref();
             let value = pool.map(|pool| match self.register {
                 Register::Target(_) => u64::from(pool.target),
@@ -113,6 +121,6 @@ impl RegisterClient {
             });
             (Some(Value::Register(value)), answer.applied_index)
         });
-        self.scribe.is_told(call, told);
+        self.recorder.record_response(call, response);
     }
 }

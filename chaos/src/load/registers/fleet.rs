@@ -2,40 +2,41 @@ use std::fmt::Write as _;
 
 use crate::proc::FleetFile;
 
-/// The largest target that a pool may have.
-const MOST_NODES: u64 = 200_000;
-/// How many values the register in the configuration takes: few, so that files are applied that change nothing.
+/// The largest allowed pool target.
+const MAX_NODES: u64 = 200_000;
+/// Number of distinct values of the configuration register. It is small so that some applies change
+/// nothing.
 const SPECS: u64 = 16;
 
-/// A configuration with pools whose targets are registers, and one whose `max_nodes` is.
+/// A fleet configuration in which pool targets, and one pool's `max_nodes`, act as registers.
 #[derive(Clone, Debug)]
 pub struct RegisterFleet {
     base: FleetFile,
     pools: u32,
 }
 
-/// Which register.
+/// Identifies one register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Register {
-    /// The target of a pool.
+    /// The target size of the pool with this number.
     Target(u32),
-    /// `max_nodes` of the pool that has no other use.
+    /// The `max_nodes` setting of a dedicated pool.
     Spec,
 }
 
 impl RegisterFleet {
-    /// The pools of so many registers beside what `base` has, which may have no providers and pools of its own.
+    /// Adds `pools` register pools to `base`, which must not define any providers or pools.
     pub fn new(base: FleetFile, pools: u32) -> Self {
         Self { base, pools }
     }
 
-    /// What the replicas of the group start with.
+    /// Returns the initial configuration file for the replicas.
     pub fn file(&self) -> FleetFile {
         let sections = format!("{}{}", self.base.sections, self.sections(1));
         FleetFile { server: self.base.server.clone(), sections }
     }
 
-    /// The file that sets the register in the configuration to `value`.
+    /// Returns the YAML that sets the configuration register to `value`.
     pub(super) fn yaml(&self, value: u64) -> String {
         let mut text = "server:\n".to_owned();
         for line in &self.base.server {
@@ -44,7 +45,7 @@ impl RegisterFleet {
         text + &self.base.sections + &self.sections(value)
     }
 
-    /// All registers.
+    /// Returns all registers.
     pub(super) fn registers(&self) -> impl Iterator<Item = Register> {
         (0..self.pools).map(Register::Target).chain([Register::Spec])
     }
@@ -52,7 +53,7 @@ impl RegisterFleet {
     fn sections(&self, spec: u64) -> String {
         let mut text = "\nproviders:\n  nowhere: {type: fake, gpu_count: 8}\npools:\n".to_owned();
         for register in self.registers() {
-            let most = if register == Register::Spec { spec } else { MOST_NODES };
+            let most = if register == Register::Spec { spec } else { MAX_NODES };
             let name = register.pool();
             let _ = writeln!(
                 text,
@@ -64,7 +65,7 @@ impl RegisterFleet {
 }
 
 impl Register {
-    /// The pool that it is part of.
+    /// Returns the name of the pool that stores this register.
     pub(super) fn pool(self) -> String {
         match self {
             Self::Target(number) => format!("register-{number}"),
@@ -72,7 +73,7 @@ impl Register {
         }
     }
 
-    /// Under which name it stands in the history.
+    /// Returns the register's key in the history.
     pub(super) fn key(self) -> String {
         match self {
             Self::Target(_) => format!("target of {}", self.pool()),
@@ -80,10 +81,10 @@ impl Register {
         }
     }
 
-    /// What the write of this number sets it to.
+    /// Returns the value that the write with sequence number `number` stores.
     pub(super) fn value(self, number: u64) -> u64 {
         match self {
-            Self::Target(_) => number % MOST_NODES,
+            Self::Target(_) => number % MAX_NODES,
             Self::Spec => 1 + number % SPECS,
         }
     }
@@ -93,9 +94,8 @@ impl Register {
 mod tests {
     use super::*;
 
-    /// Without it the group would not start, or a write of the configuration would change more than its register.
     #[test]
-    fn files_differ_in_the_register_alone() {
+    fn register_configurations_differ_only_in_max_nodes() {
         let fleet = RegisterFleet::new(FleetFile::quiet(), 2);
         let [seven, eight] =
             [7, 8].map(|value| navarch_config::parse_fleet(&fleet.yaml(value), "").unwrap());

@@ -1,15 +1,15 @@
-//! Registers that several clients set and read at once: the targets of pools that an operator has frozen, and a
-//! field of the configuration. No machine is ever bought for them.
+//! Registers that several clients read and write concurrently. They are stored in the targets of
+//! paused pools and in one configuration field, so no instances are launched.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `fleet` | [`RegisterFleet`]: the configuration that has the pools |
-//! | `client` | one client: it sets, and reads from a replica of its choice |
-//! | `register_clients` | [`RegisterClients`]: through whom the registers are set and read |
-//! | `workload` | [`Registers`], [`RegistersOptions`]: all clients, started and stopped |
+//! | `fleet` | [`RegisterFleet`]: the configuration that defines the pools |
+//! | `client` | one client, which writes and reads from each replica in turn |
+//! | `register_clients` | [`RegisterClients`]: the API clients for writes and reads |
+//! | `workload` | [`Registers`], [`RegistersOptions`]: starts and stops all clients |
 //!
-//! The API has no compare-and-set, so that nobody waits for what another has seen. That leaves reads that must
-//! see the newest write, and writes that must not come back once they were overwritten.
+//! The API has no compare-and-set. The workload therefore checks that reads return the latest
+//! write, and that overwritten values never reappear.
 
 mod client;
 mod fleet;

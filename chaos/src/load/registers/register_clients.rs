@@ -2,21 +2,21 @@ use navarch_client::Client;
 
 use crate::{error::ChaosError, proc::Group};
 
-/// Through whom the registers are set and read.
+/// The API clients used to write and read registers.
 #[derive(Clone)]
 pub struct RegisterClients {
-    /// A client of all replicas, for writes.
+    /// A client that balances across all replicas, for writes.
     pub all: Client,
-    /// One of each replica alone, for reads.
+    /// One client per replica, for reads.
     pub each: Vec<Client>,
 }
 
 impl RegisterClients {
-    /// Of a group of processes.
+    /// Creates the clients for a group of replica processes.
     ///
     /// # Errors
     ///
-    /// Never for a group of ours.
+    /// Fails if a replica address is invalid.
     pub fn of(group: &Group) -> Result<Self, ChaosError> {
         let each = (0..group.len()).map(|index| group.client_of(index)).collect();
         Ok(Self { all: group.client()?, each })

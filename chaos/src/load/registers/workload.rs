@@ -14,42 +14,44 @@ use crate::{
     error::ChaosError,
     history::{Recorder, Stopwatch},
     host::Host,
-    load::Scribe,
+    load::ClientRecorder,
 };
 
-/// Limit of the calls that prepare the pools.
+/// Timeout for the calls that pause the register pools.
 const LIMIT: Duration = Duration::from_secs(25);
 
-/// How the registers are used.
+/// Options for the register workload.
 #[derive(Clone, Copy, Debug)]
 pub struct RegistersOptions {
-    /// Clients of each register. Few: the search for an order grows with the calls that overlap.
+    /// The number of clients per register. Keep it small, because the linearizability search grows
+    /// with the number of overlapping calls.
     pub clients: usize,
-    /// Between two calls of a client.
+    /// The delay between one client's calls.
     pub pause: Duration,
-    /// The number of the first client in the history; no other client may have one from there on.
+    /// The first client ID in the history. Other workloads must use lower IDs.
     pub first_client: u32,
 }
 
 impl Default for RegistersOptions {
-    /// Some 100 calls a second of five registers.
+    /// Returns options that make about 100 calls per second across five registers.
     fn default() -> Self {
         Self { clients: 3, pause: Duration::from_millis(100), first_client: 1_000 }
     }
 }
 
-/// All clients of all registers.
+/// A running register workload.
 pub struct Registers {
     stop: CancellationToken,
     tasks: Vec<TaskHandle>,
 }
 
 impl Registers {
-    /// Freezes the pools of `fleet`, with which the group must have been started, and starts the clients.
+    /// Pauses the pools of `fleet` and starts the clients. The group must have been started with
+    /// `fleet`.
     ///
     /// # Errors
     ///
-    /// If a pool cannot be frozen.
+    /// Fails if a pool cannot be paused.
     pub async fn start(
         host: &Host,
         clients: &RegisterClients,
@@ -63,11 +65,11 @@ impl Registers {
             let request = api::PausePoolRequest {
                 name: register.pool(),
                 paused: true,
-                reason: "its target is a register".to_owned(),
+                reason: "the pool's target is used as a test register".to_owned(),
                 duration_ms: 0,
             };
             let paused = clients.all.call::<PausePool>(request, &CallOptions::within(LIMIT)).await;
-            paused.map_err(ChaosError::call("freeze the pool of a register"))?;
+            paused.map_err(ChaosError::call("pause a register pool"))?;
             let (writes, calls) = (Arc::<AtomicU64>::default(), Arc::<RwLock<()>>::default());
             for number in 0..options.clients {
                 let one = RegisterClient {
@@ -75,7 +77,7 @@ impl Registers {
                     clients: clients.clone(),
                     fleet: fleet.clone(),
                     register,
-                    scribe: Scribe::new(recorder.clone(), stopwatch.clone(), client),
+                    recorder: ClientRecorder::new(recorder.clone(), stopwatch.clone(), client),
                     writes: Arc::clone(&writes),
                     calls: Arc::clone(&calls),
                     number,
@@ -88,7 +90,7 @@ impl Registers {
         Ok(Self { stop, tasks })
     }
 
-    /// Lets every client finish its call.
+    /// Stops the clients and waits for their in-flight calls.
     pub async fn stop(mut self) {
         self.stop.cancel();
         for task in std::mem::take(&mut self.tasks) {

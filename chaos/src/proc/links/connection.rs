@@ -4,115 +4,115 @@ use navarch_host::Clock;
 use tokio::{net::TcpStream, sync::watch};
 
 use super::{
-    Party,
-    census::Census,
+    LinkEndpoint,
+    owners::ConnectionOwners,
     pump::Pump,
-    rule::{InForce, Road},
+    rule::{ActiveRule, LinkState},
 };
 
-/// What all connections of a port need.
+/// The state shared by all connections to one proxy port.
 pub(super) struct ProxyPort {
     pub(super) clock: Clock,
-    pub(super) census: Arc<Census>,
-    pub(super) rules: watch::Receiver<Vec<InForce>>,
-    /// Who listens behind it.
-    pub(super) callee: Party,
-    /// Where, `host:port`.
+    pub(super) census: Arc<ConnectionOwners>,
+    pub(super) rules: watch::Receiver<Vec<ActiveRule>>,
+    /// The endpoint behind this proxy port.
+    pub(super) callee: LinkEndpoint,
+    /// The address to forward to, as `host:port`.
     pub(super) target: String,
 }
 
-/// What ends a connection from without.
+/// A fault that terminates a proxied connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MeasuredFault {
+enum ConnectionFault {
     Reset,
     HalfOpen,
 }
 
 impl ProxyPort {
-    /// Carries one connection to its end.
+    /// Forwards one connection until it closes.
     pub(super) async fn carry(self: Arc<Self>, mut near: TcpStream) {
         let ends = near.peer_addr().and_then(|caller| Ok((caller, near.local_addr()?)));
         let owner = ends.ok().and_then(|(caller, own)| self.census.owner(caller, own));
-        // Whoever has closed it by now wants nothing.
+        // The caller has already closed the connection, so there is nothing to forward.
         let Some(caller) = owner else { return };
-        // A connection begins with a word there and one back: a stalled road lets none through.
-        if self.blow(caller).is_some() {
+        // New connections are reset while a reset or half-open rule is active.
+        if self.fault(caller).is_some() {
             return self.reset(caller, near, None);
         }
         let Ok(mut far) = TcpStream::connect(&self.target).await else { return };
         for socket in [&near, &far] {
-            // A delay of the kernel's own would be taken for one of the program's.
+            // Nagle's algorithm would add delays that look like latency of the system under test.
             let _ = socket.set_nodelay(true);
         }
-        let blow = {
+        let fault = {
             let (near_read, near_write) = near.split();
             let (far_read, far_write) = far.split();
             let there = self.pump(caller, self.callee).run(near_read, far_write);
             let back = self.pump(self.callee, caller).run(far_read, near_write);
             tokio::select! {
-                // One direction may end before the other; one that fails ends both.
+                // One direction may finish before the other, but an error in either closes both.
                 ended = async { futures::try_join!(there, back) } => {
                     drop(ended);
                     None
                 }
-                blow = self.next_blow(caller) => Some(blow),
+                fault = self.next_fault(caller) => Some(fault),
             }
         };
-        match blow {
+        match fault {
             None => {}
-            Some(MeasuredFault::Reset) => self.reset(caller, near, Some(far)),
-            Some(MeasuredFault::HalfOpen) => {
+            Some(ConnectionFault::Reset) => self.reset(caller, near, Some(far)),
+            Some(ConnectionFault::HalfOpen) => {
                 self.touch(caller);
                 drop(far);
                 let mut rules = self.rules.clone();
-                // The caller holds a connection that nobody answers.
-                while self.blow(caller) == Some(MeasuredFault::HalfOpen)
+                // The caller's side stays open but receives nothing until the rule is removed.
+                while self.fault(caller) == Some(ConnectionFault::HalfOpen)
                     && rules.changed().await.is_ok()
                 {}
             }
         }
     }
 
-    fn pump(&self, from: Party, to: Party) -> Pump {
+    fn pump(&self, from: LinkEndpoint, to: LinkEndpoint) -> Pump {
         Pump { clock: self.clock.clone(), from, to, rules: self.rules.clone() }
     }
 
-    /// What strikes the connections of `caller` now.
-    fn blow(&self, caller: Party) -> Option<MeasuredFault> {
+    /// Returns the fault that currently applies to connections from `caller`, if any.
+    fn fault(&self, caller: LinkEndpoint) -> Option<ConnectionFault> {
         let rules = self.rules.borrow();
         let roads = self.roads(&rules, caller);
         if roads.iter().any(|road| road.reset) {
-            return Some(MeasuredFault::Reset);
+            return Some(ConnectionFault::Reset);
         }
-        roads.iter().any(|road| road.half_open).then_some(MeasuredFault::HalfOpen)
+        roads.iter().any(|road| road.half_open).then_some(ConnectionFault::HalfOpen)
     }
 
-    async fn next_blow(&self, caller: Party) -> MeasuredFault {
+    async fn next_fault(&self, caller: LinkEndpoint) -> ConnectionFault {
         let mut rules = self.rules.clone();
         loop {
             rules.mark_unchanged();
-            if let Some(blow) = self.blow(caller) {
-                return blow;
+            if let Some(fault) = self.fault(caller) {
+                return fault;
             }
             if rules.changed().await.is_err() {
-                return MeasuredFault::Reset;
+                return ConnectionFault::Reset;
             }
         }
     }
 
-    fn reset(&self, caller: Party, near: TcpStream, far: Option<TcpStream>) {
+    fn reset(&self, caller: LinkEndpoint, near: TcpStream, far: Option<TcpStream>) {
         self.touch(caller);
         for socket in [Some(near), far].into_iter().flatten() {
-            // Without a linger time the kernel says "reset" in place of "end".
+            // A zero linger time makes the kernel send RST instead of FIN.
             let _ = socket.set_zero_linger();
         }
     }
 
-    fn touch(&self, caller: Party) {
-        self.roads(&self.rules.borrow(), caller).iter().for_each(Road::touch);
+    fn touch(&self, caller: LinkEndpoint) {
+        self.roads(&self.rules.borrow(), caller).iter().for_each(LinkState::touch);
     }
 
-    fn roads(&self, rules: &[InForce], caller: Party) -> [Road; 2] {
-        [Road::of(rules, caller, self.callee), Road::of(rules, self.callee, caller)]
+    fn roads(&self, rules: &[ActiveRule], caller: LinkEndpoint) -> [LinkState; 2] {
+        [LinkState::of(rules, caller, self.callee), LinkState::of(rules, self.callee, caller)]
     }
 }

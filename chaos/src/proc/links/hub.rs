@@ -8,21 +8,22 @@ use navarch_host::TaskHandle;
 use tokio::{net::TcpListener, sync::watch};
 
 use super::{
-    Effect, Party, Rule, RuleId, Touch, census::Census, connection::ProxyPort, rule::InForce,
+    Effect, LinkEndpoint, Rule, RuleHits, RuleId, connection::ProxyPort, owners::ConnectionOwners,
+    rule::ActiveRule,
 };
 use crate::{error::ChaosError, host::Host};
 
-/// All proxies of a group, and the rules in force. They end with this value.
+/// A group's proxies and active network rules. The proxies stop on drop.
 pub struct Links {
     host: Host,
-    census: Arc<Census>,
-    rules: watch::Sender<Vec<InForce>>,
+    census: Arc<ConnectionOwners>,
+    rules: watch::Sender<Vec<ActiveRule>>,
     next: u64,
     tasks: Vec<TaskHandle>,
 }
 
 impl Links {
-    /// No proxy yet, and no rule.
+    /// Creates a network without proxies or rules.
     pub fn new(host: &Host) -> Self {
         Self {
             host: host.clone(),
@@ -33,18 +34,24 @@ impl Links {
         }
     }
 
-    /// Listens on loopback `port` for whoever calls `callee` at `target`, `host:port`.
+    /// Starts a proxy on loopback `port` that forwards to `callee` at `target` (`host:port`).
     ///
     /// # Errors
     ///
-    /// If the port is taken.
-    pub fn open(&mut self, port: u16, callee: Party, target: &str) -> Result<(), ChaosError> {
+    /// Fails if the port is in use.
+    pub fn open(
+        &mut self,
+        port: u16,
+        callee: LinkEndpoint,
+        target: &str,
+    ) -> Result<(), ChaosError> {
         let listen = || {
             let listener = StdListener::bind((Ipv4Addr::LOCALHOST, port))?;
             listener.set_nonblocking(true)?;
             TcpListener::from_std(listener)
         };
-        let listener = listen().map_err(ChaosError::system(format!("listen before {callee}")))?;
+        let listener =
+            listen().map_err(ChaosError::system(format!("bind the proxy port for {callee}")))?;
         let port = Arc::new(ProxyPort {
             clock: self.host.clock.clone(),
             census: Arc::clone(&self.census),
@@ -56,31 +63,31 @@ impl Links {
         Ok(())
     }
 
-    /// Notes that process `id` is `party` from now on.
-    pub fn enter(&self, id: u32, party: Party) {
+    /// Registers process `id` as the endpoint `party`.
+    pub fn enter(&self, id: u32, party: LinkEndpoint) {
         self.census.enter(id, party);
     }
 
-    /// Puts a rule in force; what it meets is counted in the answer.
-    pub fn add(&mut self, rule: Rule) -> (RuleId, Touch) {
-        let (id, touch) = (RuleId(self.next), Touch::default());
+    /// Activates a rule, and returns its ID and hit counter.
+    pub fn add(&mut self, rule: Rule) -> (RuleId, RuleHits) {
+        let (id, touch) = (RuleId(self.next), RuleHits::default());
         self.next += 1;
-        let in_force = InForce { id, rule, touch: touch.clone() };
-        self.rules.send_modify(|rules| rules.push(in_force));
+        let active = ActiveRule { id, rule, touch: touch.clone() };
+        self.rules.send_modify(|rules| rules.push(active));
         (id, touch)
     }
 
-    /// Takes a rule away.
+    /// Removes a rule.
     pub fn remove(&self, id: RuleId) {
         self.rules.send_modify(|rules| rules.retain(|rule| rule.id != id));
     }
 
-    /// Takes all rules away.
+    /// Removes all rules.
     pub fn clear(&self) {
         self.rules.send_modify(Vec::clear);
     }
 
-    /// The effects in force.
+    /// Returns the effects of the active rules.
     pub fn effects(&self) -> Vec<Effect> {
         self.rules.borrow().iter().map(|rule| rule.rule.effect).collect()
     }
@@ -118,7 +125,7 @@ mod tests {
     use super::*;
     use crate::proc::{free_ports, links::between};
 
-    /// One that answers each byte with the next.
+    /// Spawns a server that responds to each byte with that byte plus one.
     fn echo(host: &Host, listener: TcpListener) -> TaskHandle {
         host.spawner.spawn("echo", async move {
             while let Ok((mut socket, _)) = listener.accept().await {
@@ -139,12 +146,12 @@ mod tests {
         let echo = echo(host, listener);
         let port = free_ports(1).unwrap()[0];
         let mut links = Links::new(host);
-        links.open(port, Party::Replica(0), &target).unwrap();
+        links.open(port, LinkEndpoint::Replica(0), &target).unwrap();
         let client = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.unwrap();
         (links, client, echo)
     }
 
-    async fn says(host: &Host, client: &mut TcpStream, limit: Duration) -> Option<u8> {
+    async fn round_trip(host: &Host, client: &mut TcpStream, limit: Duration) -> Option<u8> {
         let exchange = async {
             client.write_all(&[7]).await.ok()?;
             let mut byte = [0];
@@ -156,53 +163,54 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(150);
     const LONG: Duration = Duration::from_secs(10);
 
-    /// Without it a cut in one direction would cut both, or lose what it should hold, or count what it never met.
     #[tokio::test]
-    async fn one_direction_is_held_and_let_go() {
+    async fn stall_holds_one_direction_until_rule_is_removed() {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
-        assert_eq!(says(&host, &mut client, LONG).await, Some(8));
-        let back = between(&[Party::Replica(0)], &[Party::Clients]);
+        assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
+        let back = between(&[LinkEndpoint::Replica(0)], &[LinkEndpoint::Clients]);
         let (id, touch) = links.add(Rule { roads: back, effect: Effect::Stall });
-        let elsewhere = between(&[Party::Replica(1)], &[Party::Clients]);
+        let elsewhere = between(&[LinkEndpoint::Replica(1)], &[LinkEndpoint::Clients]);
         let (_, untouched) = links.add(Rule { roads: elsewhere, effect: Effect::Stall });
-        assert_eq!(says(&host, &mut client, SHORT).await, None);
+        assert_eq!(round_trip(&host, &mut client, SHORT).await, None);
         assert!(touch.count() > 0 && untouched.count() == 0);
         links.remove(id);
         let mut held = [0];
         let read = host.clock.timeout(LONG, client.read_exact(&mut held)).await;
-        assert_eq!((read.unwrap().unwrap(), held), (1, [8]), "what was held arrives");
-        assert_eq!(says(&host, &mut client, LONG).await, Some(8));
+        assert_eq!(
+            (read.unwrap().unwrap(), held),
+            (1, [8]),
+            "stalled data is delivered after the rule is removed"
+        );
+        assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
         echo.abort();
     }
 
-    /// Without it a slow link would be none.
     #[tokio::test]
-    async fn delays_count_in_each_direction() {
+    async fn delay_rule_slows_proxied_traffic() {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
-        let there = between(&[Party::Clients], &[Party::Replica(0)]);
+        let there = between(&[LinkEndpoint::Clients], &[LinkEndpoint::Replica(0)]);
         links.add(Rule { roads: there, effect: Effect::Delay(SHORT) });
         let begun = host.clock.now();
-        assert_eq!(says(&host, &mut client, LONG).await, Some(8));
+        assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
         assert!(host.clock.now().since(begun) >= SHORT);
         echo.abort();
     }
 
-    /// Without it a reset would look like a black hole, and half a connection like none.
     #[tokio::test]
-    async fn connections_are_reset_or_left_half_open() {
+    async fn half_open_rule_silences_and_reset_rule_closes_connection() {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
-        assert_eq!(says(&host, &mut client, LONG).await, Some(8));
-        let there = between(&[Party::Clients], &[Party::Replica(0)]);
+        assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
+        let there = between(&[LinkEndpoint::Clients], &[LinkEndpoint::Replica(0)]);
         let rule = Rule { roads: there, effect: Effect::HalfOpen };
         let (id, touch) = links.add(rule.clone());
-        assert_eq!(says(&host, &mut client, SHORT).await, None);
+        assert_eq!(round_trip(&host, &mut client, SHORT).await, None);
         assert_eq!(touch.count(), 1);
         let mut byte = [0];
-        let heard = host.clock.timeout(SHORT, client.read(&mut byte)).await;
-        assert!(heard.is_err(), "a half-open connection says nothing");
+        let received = host.clock.timeout(SHORT, client.read(&mut byte)).await;
+        assert!(received.is_err(), "a half-open connection must deliver nothing");
         links.remove(id);
         let (_, touch) = links.add(Rule { effect: Effect::Reset, ..rule });
         let ended = host.clock.timeout(LONG, client.read(&mut byte)).await.unwrap();

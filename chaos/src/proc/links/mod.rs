@@ -1,24 +1,25 @@
-//! The network between the parties of a run: a proxy before every port, and rules for each direction of each pair.
+//! Network fault injection: a proxy in front of every port, with rules for each direction of each
+//! link.
 //!
-//! | here | what |
+//! | item | purpose |
 //! |---|---|
-//! | [`Links`] (`hub`) | all proxies and the rules in force |
-//! | [`Party`] (`party`) | who speaks to whom |
-//! | `census` | whose connection it is, as the kernel tells |
-//! | [`Rule`], [`Touch`] (`rule`) | what happens to what is said in one direction |
-//! | `connection`, `pump` | one connection, and one direction of it |
+//! | [`Links`] (`hub`) | all proxies and the active rules |
+//! | [`LinkEndpoint`] (`endpoint`) | the endpoints of a link |
+//! | `owners` | finds the process that owns a connection |
+//! | [`Rule`], [`RuleHits`] (`rule`) | fault rules and their hit counters |
+//! | `connection`, `pump` | forwards one connection, and one direction of it |
 //!
-//! A replica is known to all others under one address, which is a proxy's. That proxy asks the kernel which process
-//! has the other end of a connection, so it knows the pair, and each direction of it obeys rules of its own. That
-//! needs no rights beyond the harness's own, no namespaces, and nothing from the program under test.
+//! Each replica advertises the address of its proxy. The proxy uses `/proc` to find which process
+//! opened a connection, and applies the rules for that pair in each direction. This requires no
+//! privileges, no network namespaces and no support from the binary under test.
 
-mod census;
 mod connection;
+mod endpoint;
 mod hub;
-mod party;
+mod owners;
 mod pump;
 mod rule;
 
+pub use endpoint::LinkEndpoint;
 pub use hub::Links;
-pub use party::Party;
-pub use rule::{Effect, Rule, RuleId, Touch, between, both_ways};
+pub use rule::{Effect, Rule, RuleHits, RuleId, between, both_ways};

@@ -9,27 +9,28 @@ use tokio::{
 };
 
 use super::{
-    Party,
-    rule::{InForce, Road},
+    LinkEndpoint,
+    rule::{ActiveRule, LinkState},
 };
 
-/// What is read at once, bytes.
+/// Size of the read buffer, in bytes.
 const CHUNK: usize = 16 * 1024;
 
-/// Chunks under way: with them about a megabyte is on the road before the sender has to wait, as with a
-/// kernel's buffers.
+/// Maximum number of buffered chunks. About a megabyte can be in flight before the sender blocks,
+/// similar to kernel socket buffers.
 const CHUNKS: usize = 64;
 
-/// One direction of a connection.
+/// Forwards one direction of a proxied connection.
 pub(super) struct Pump {
     pub(super) clock: Clock,
-    pub(super) from: Party,
-    pub(super) to: Party,
-    pub(super) rules: watch::Receiver<Vec<InForce>>,
+    pub(super) from: LinkEndpoint,
+    pub(super) to: LinkEndpoint,
+    pub(super) rules: watch::Receiver<Vec<ActiveRule>>,
 }
 
 impl Pump {
-    /// Passes on what comes, as the rules have it, until the source ends; then the other side is told so.
+    /// Forwards data according to the active rules until the source closes, then shuts down the
+    /// target.
     pub(super) async fn run(self, source: ReadHalf<'_>, target: WriteHalf<'_>) -> io::Result<()> {
         let (send, receive) = mpsc::channel(CHUNKS);
         futures::try_join!(self.take(source, send), self.give(receive, target)).map(drop)
@@ -76,11 +77,11 @@ impl Pump {
         target.shutdown().await
     }
 
-    /// Waits until nothing is held back; answers what the road is like then.
-    async fn until_open(&self) -> Road {
+    /// Waits until the link is no longer stalled, and returns its state.
+    async fn until_open(&self) -> LinkState {
         let mut rules = self.rules.clone();
         loop {
-            let road = Road::of(&rules.borrow_and_update(), self.from, self.to);
+            let road = LinkState::of(&rules.borrow_and_update(), self.from, self.to);
             let flaps = road.flaps_for(self.clock.wall_ms());
             if !road.stalled && flaps.is_zero() {
                 return road;
@@ -88,7 +89,7 @@ impl Pump {
             road.touch();
             let changed = rules.changed();
             if !road.stalled {
-                // Whichever comes first: the rules are looked at again.
+                // The rules are checked again after the flap period ends or a rule changes.
                 let _ = self.clock.timeout(flaps, changed).await;
             } else if changed.await.is_err() {
                 return road;
@@ -96,7 +97,7 @@ impl Pump {
         }
     }
 
-    fn road(&self) -> Road {
-        Road::of(&self.rules.borrow(), self.from, self.to)
+    fn road(&self) -> LinkState {
+        LinkState::of(&self.rules.borrow(), self.from, self.to)
     }
 }

@@ -7,45 +7,45 @@ use std::{
     time::Duration,
 };
 
-use super::Party;
+use super::LinkEndpoint;
 
-/// What happens to what is said.
+/// The effect of a network rule on traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It is held back until the rule goes, as by a black hole: nobody is told.
+    /// Data is silently held until the rule is removed, like a black hole.
     Stall,
-    /// Connections are reset, and so is each new one.
+    /// Existing and new connections are reset.
     Reset,
-    /// The one that was called is told that the connection has ended, the caller hears nothing more.
+    /// The server's side of the connection is closed, while the caller's side stays open and
+    /// silent.
     HalfOpen,
-    /// It arrives later.
+    /// Data is delayed by this duration.
     Delay(Duration),
-    /// So many bytes a second arrive.
+    /// Bandwidth is limited to this many bytes per second.
     Rate(u64),
-    /// For so long all of it is held back, for so long nothing, and so on.
+    /// The link alternates between stalled and open, each for this duration.
     Flap(Duration),
 }
 
-/// What happens in some directions.
+/// A network fault that applies to a set of directed links.
 #[derive(Clone, Debug)]
 pub struct Rule {
-    /// From whom to whom.
-    pub roads: BTreeSet<(Party, Party)>,
-    /// What happens there.
+    /// The affected links, as (sender, receiver) pairs.
+    pub roads: BTreeSet<(LinkEndpoint, LinkEndpoint)>,
+    /// The effect on those links.
     pub effect: Effect,
 }
 
-/// Names a rule in force.
+/// Identifies an active rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RuleId(pub(super) u64);
 
-/// How often a rule has met something: chunks of bytes held, delayed or slowed, connections cut. What nobody
-/// has met has had no effect.
+/// Counts the data chunks and connections that a rule affected. A rule without hits had no effect.
 #[derive(Clone, Debug, Default)]
-pub struct Touch(Arc<AtomicU64>);
+pub struct RuleHits(Arc<AtomicU64>);
 
-impl Touch {
-    /// How often.
+impl RuleHits {
+    /// Returns the number of hits.
     pub fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -55,31 +55,31 @@ impl Touch {
     }
 }
 
-/// A rule in force.
+/// An active rule with its ID and hit counter.
 #[derive(Clone, Debug)]
-pub(super) struct InForce {
+pub(super) struct ActiveRule {
     pub(super) id: RuleId,
     pub(super) rule: Rule,
-    pub(super) touch: Touch,
+    pub(super) touch: RuleHits,
 }
 
-/// What all rules together make of one direction.
+/// The combined effect of all active rules on one directed link.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Road {
+pub(super) struct LinkState {
     pub(super) stalled: bool,
     pub(super) reset: bool,
     pub(super) half_open: bool,
     pub(super) delay: Duration,
     pub(super) rate: Option<u64>,
     pub(super) flap: Option<Duration>,
-    touches: Vec<Touch>,
+    touches: Vec<RuleHits>,
 }
 
-impl Road {
-    /// What `rules` make of the direction `from` somebody `to` somebody.
-    pub(super) fn of(rules: &[InForce], from: Party, to: Party) -> Self {
+impl LinkState {
+    /// Combines the `rules` that apply to the link from `from` to `to`.
+    pub(super) fn of(rules: &[ActiveRule], from: LinkEndpoint, to: LinkEndpoint) -> Self {
         let mut road = Self::default();
-        for InForce { rule, touch, .. } in rules {
+        for ActiveRule { rule, touch, .. } in rules {
             if !rule.roads.contains(&(from, to)) {
                 continue;
             }
@@ -96,7 +96,7 @@ impl Road {
         road
     }
 
-    /// How long what comes at `wall_ms` is held back by flapping.
+    /// Returns how long a flapping link holds data that arrives at `wall_ms`.
     pub(super) fn flaps_for(&self, wall_ms: u64) -> Duration {
         let period_ms = self.flap.and_then(|flap| u64::try_from(flap.as_millis()).ok());
         match period_ms.filter(|period_ms| *period_ms > 0) {
@@ -107,20 +107,26 @@ impl Road {
         }
     }
 
-    /// Notes that something went this way and met the rules.
+    /// Counts a hit for every rule that applies to this link.
     pub(super) fn touch(&self) {
-        self.touches.iter().for_each(Touch::add);
+        self.touches.iter().for_each(RuleHits::add);
     }
 }
 
-/// All directions from one of `from` to one of `to`.
-pub fn between(from: &[Party], to: &[Party]) -> BTreeSet<(Party, Party)> {
+/// Returns all directed links from an endpoint in `from` to an endpoint in `to`.
+pub fn between(
+    from: &[LinkEndpoint],
+    to: &[LinkEndpoint],
+) -> BTreeSet<(LinkEndpoint, LinkEndpoint)> {
     let pairs = from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to)));
     pairs.filter(|(from, to)| from != to).collect()
 }
 
-/// All directions between one of `left` and one of `right`.
-pub fn both_ways(left: &[Party], right: &[Party]) -> BTreeSet<(Party, Party)> {
+/// Returns all links between `left` and `right`, in both directions.
+pub fn both_ways(
+    left: &[LinkEndpoint],
+    right: &[LinkEndpoint],
+) -> BTreeSet<(LinkEndpoint, LinkEndpoint)> {
     between(left, right).into_iter().chain(between(right, left)).collect()
 }
 
@@ -128,32 +134,31 @@ pub fn both_ways(left: &[Party], right: &[Party]) -> BTreeSet<(Party, Party)> {
 mod tests {
     use super::*;
 
-    /// Without it one fault's end would end another's, or a rule would strike the way back.
     #[test]
-    fn rules_add_up_in_their_direction_alone() {
-        let [one, two] = [Party::Replica(0), Party::Replica(1)];
-        let in_force = |id, effect| InForce {
+    fn network_rules_combine_only_in_their_direction() {
+        let [one, two] = [LinkEndpoint::Replica(0), LinkEndpoint::Replica(1)];
+        let active = |id, effect| ActiveRule {
             id: RuleId(id),
             rule: Rule { roads: between(&[one], &[two]), effect },
-            touch: Touch::default(),
+            touch: RuleHits::default(),
         };
         let delay = Duration::from_millis(5);
         let rules = [
-            in_force(1, Effect::Delay(delay)),
-            in_force(2, Effect::Delay(delay)),
-            in_force(3, Effect::Rate(10)),
-            in_force(4, Effect::Rate(7)),
-            in_force(5, Effect::Stall),
+            active(1, Effect::Delay(delay)),
+            active(2, Effect::Delay(delay)),
+            active(3, Effect::Rate(10)),
+            active(4, Effect::Rate(7)),
+            active(5, Effect::Stall),
         ];
-        let road = Road::of(&rules, one, two);
+        let road = LinkState::of(&rules, one, two);
         assert!(road.stalled && !road.reset && !road.half_open);
         assert_eq!((road.delay, road.rate), (delay * 2, Some(7)));
         road.touch();
         assert!(rules.iter().all(|rule| rule.touch.count() == 1));
-        let flapping = Road { flap: Some(Duration::from_millis(100)), ..Road::default() };
+        let flapping = LinkState { flap: Some(Duration::from_millis(100)), ..LinkState::default() };
         let held = [0, 99, 100, 199, 250].map(|wall_ms| flapping.flaps_for(wall_ms).as_millis());
         assert_eq!(held, [100, 1, 0, 0, 50]);
-        let back = Road::of(&rules, two, one);
+        let back = LinkState::of(&rules, two, one);
         assert!(!back.stalled && back.delay.is_zero() && back.rate.is_none());
         assert_eq!(both_ways(&[one], &[one, two]).len(), 2);
     }

@@ -6,35 +6,36 @@ use std::{
 
 use crate::error::ChaosError;
 
-/// What has replicas write a line for each campaign, and none for each write: lines of that kind would be measured too.
+/// A log filter that shows election campaigns but not individual writes, since logging those would
+/// distort the measurements.
 pub(super) const LOG_LEVEL: &str = "info,openraft=error,openraft::engine::engine_impl=info,\
      openraft::engine::handler::server_state_handler=info";
 
-/// A replica that hears no leader asks first whether the others would vote for it; that is when it has noticed. One to
-/// which leadership is handed over campaigns at once.
+/// Log messages that mark the start of an election. A replica that lost its leader starts with a
+/// pre-vote, while the target of a leadership transfer becomes a candidate immediately.
 const CAMPAIGNS: [&str; 2] = ["new pre-candidate:", "new candidate:"];
 
 const LEADS: &str = "becomes leader";
 
-/// What the replicas' logs tell of elections from now on: each line bears the time of the machine's clock, which is ours
-/// too, to the microsecond.
+/// Finds elections in the replicas' logs. The log timestamps have microsecond precision and use the
+/// same machine clock as the harness.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
-    /// Each log, and where it ended.
+    /// Each log file and the offset from which to read it.
     logs: Vec<(PathBuf, u64)>,
 }
 
-/// The first election after a fault, microseconds since the Unix epoch.
+/// The timing of the first election after a fault, in microseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Election {
-    /// A replica began to campaign.
+    /// When a replica started campaigning.
     pub(super) begun_us: i64,
-    /// One led.
+    /// When a replica became leader.
     pub(super) won_us: i64,
 }
 
 impl Elections {
-    /// Remembers where the logs end.
+    /// Records the current end of each log, so that only later lines are searched.
     pub(super) fn since_now(logs: Vec<PathBuf>) -> Self {
         let marked = logs.into_iter().map(|path| {
             let end = path.metadata().map_or(0, |metadata| metadata.len());
@@ -43,11 +44,11 @@ impl Elections {
         Self { logs: marked.collect() }
     }
 
-    /// The first election that began after `since_ms`.
+    /// Returns the first election that started after `since_ms`.
     ///
     /// # Errors
     ///
-    /// If the logs cannot be read, or tell of none.
+    /// Fails if the logs cannot be read or contain no election.
     pub(super) fn first(&self, since_ms: u64) -> Result<Election, ChaosError> {
         let mut text = String::new();
         for (path, end) in &self.logs {
@@ -56,9 +57,7 @@ impl Elections {
         }
         first_in(&text, since_ms).ok_or_else(|| ChaosError::Tool {
             program: "the replicas' logs".to_owned(),
-            problem: format!(
-                "no election in them after a fault that ended a leader's time:\n{text}"
-            ),
+            problem: format!("found no election after a fault that deposed the leader:\n{text}"),
         })
     }
 }
@@ -99,9 +98,8 @@ a line without a time: new candidate:
 2026-01-01T00:00:02.310000Z  INFO handler: id=2 becomes leader
 ";
 
-    /// Without it an election of long ago could be taken for the one that a fault caused.
     #[test]
-    fn the_first_election_after_the_fault_is_found() {
+    fn election_parser_ignores_elections_before_the_fault() {
         let second = 1_767_225_601_000;
         let election = first_in(LOG, second).unwrap();
         let second_us = 1_767_225_601_000_000;

@@ -1,24 +1,24 @@
 use clap::ValueEnum;
 
-/// A fault whose cost to clients is measured.
+/// A fault whose client downtime is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum MeasuredFault {
-    /// The leader is killed with -9
+    /// Kill the leader with SIGKILL
     Kill,
-    /// The leader stands still past its lease, then goes on
+    /// Pause the leader for longer than its lease, then resume it
     Pause,
-    /// All links between the leader and the other replicas are cut
+    /// Cut all links between the leader and the other replicas
     Isolate,
-    /// The leader is told to hand over
+    /// Transfer leadership to another replica
     Transfer,
-    /// Each replica in turn is stopped with SIGTERM and started again
+    /// Restart each replica in turn with SIGTERM
     RollingRestart,
-    /// Each replica in turn is stopped with SIGTERM and started again as another build
+    /// Restart each replica in turn with SIGTERM, switching to another build
     RollingUpgrade,
 }
 
 impl MeasuredFault {
-    /// All of them.
+    /// All measurable faults.
     pub const ALL: [Self; 6] = [
         Self::Kill,
         Self::Pause,
@@ -28,7 +28,7 @@ impl MeasuredFault {
         Self::RollingUpgrade,
     ];
 
-    /// As on the command line.
+    /// Returns the fault's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kill => "kill",
@@ -40,7 +40,7 @@ impl MeasuredFault {
         }
     }
 
-    /// The fault's name in the catalogue.
+    /// Returns the fault's name in the catalog.
     pub(super) fn fault(self) -> &'static str {
         match self {
             Self::Kill => "kill-leader",
@@ -52,24 +52,24 @@ impl MeasuredFault {
         }
     }
 
-    /// Whether each replica is struck in turn, whoever leads.
+    /// Returns whether the fault targets each replica in turn, rather than the leader.
     pub(super) fn rolls(self) -> bool {
         matches!(self, Self::RollingRestart | Self::RollingUpgrade)
     }
 
-    /// Whether the leader is asked, so that it can hand over before it goes.
-    pub(super) fn asks(self) -> bool {
+    /// Returns whether the leader can transfer leadership gracefully before it stops.
+    pub(super) fn is_graceful(self) -> bool {
         self.rolls() || self == Self::Transfer
     }
 }
 
-/// What clients do while the group is struck.
+/// The client load during a trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Load {
-    /// Nothing but the write that measures. Where the leader hands over, one client that writes again once it is
-    /// answered: without it there would be nothing that could wait.
+    /// Only the probe write is sent. For a graceful transfer, one closed-loop writer runs so that
+    /// the gap can be measured.
     Idle,
-    /// Many clients that write again once they are answered.
+    /// Many closed-loop writers.
     Loaded,
 }
 
@@ -81,29 +81,29 @@ impl Load {
         }
     }
 
-    /// Clients that write all the time.
-    pub(super) fn clients(self, blow: MeasuredFault, many: usize) -> usize {
+    /// Returns the number of clients that write continuously.
+    pub(super) fn clients(self, kind: MeasuredFault, many: usize) -> usize {
         match self {
             Self::Loaded => many,
-            Self::Idle => usize::from(blow.asks()),
+            Self::Idle => usize::from(kind.is_graceful()),
         }
     }
 }
 
-/// Which loads are measured.
+/// The load levels to measure.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Loads {
-    /// Nothing but the write that measures
+    /// Only the probe write that measures downtime
     Idle,
-    /// Clients that write as fast as they are answered
+    /// Many clients that write continuously
     Loaded,
-    /// One after the other
+    /// Idle first, then loaded
     #[default]
     Both,
 }
 
 impl Loads {
-    /// As on the command line.
+    /// Returns the value's name on the command line.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Idle => "idle",

@@ -1,48 +1,53 @@
-//! How long clients wait after a fault, measured on a group of ours and, where asked for, on three replicas of etcd in
-//! the same run, in turns.
+//! Measures client downtime after faults on a Navarch group and, optionally, on a three-member etcd
+//! cluster, alternating between them.
 //!
-//! | file | what |
+//! | file | purpose |
 //! |---|---|
-//! | `options` | what is measured |
-//! | `measured_fault` | the faults, and the load meanwhile |
-//! | `subject` | what a group must let be done to it; `ours` and `theirs` do |
-//! | `strike` | a blow: peace, fault, first write, healing |
-//! | `elections` | when replicas began to campaign, and when one led, by their logs |
-//! | `tally` | all blows of a kind as one record |
-//! | `rejoin` | how long a replica takes to come back that lost its disk |
-//! | `report` | what is told at the end |
+//! | `options` | command-line options |
+//! | `measured_fault` | the faults and load levels |
+//! | `subject` | the interface to a system under test, implemented by `ours` and `theirs` |
+//! | `trial` | one trial: steady state, fault, first write, recovery |
+//! | `elections` | election start and end times, parsed from the replicas' logs |
+//! | `tally` | aggregates the trials of one fault into a record |
+//! | `rejoin` | the recovery time of a wiped replica |
+//! | `report` | the final output |
 //!
-//! What is measured, and whence it is known: **detect**, from the fault until the first line of a campaign in the log of
-//! any replica; **elect**, from there until the line of the one that leads; **first write**, by a client of ours that
-//! balances over all replicas and begins a write at the moment of the fault (or, where the leader hands over before it
-//! goes, the longest time between two acknowledgements around the fault); **first act**, from the fault until the new
-//! leader reports the end of a controller's pass. Etcd's puts are begun at the next replica as well when they are not
-//! answered within 50 ms, and the first answer counts.
+//! The measurements are:
+//!
+//! - **detect**: from the fault to the first campaign line in any replica's log.
+//! - **elect**: from that line to the new leader's log line.
+//! - **first write**: the latency of a write that a load-balancing client starts at the time of the
+//!   fault. For a graceful leadership transfer, the longest gap between acknowledgments around the
+//!   fault.
+//! - **first action**: from the fault until the new leader reports a completed controller pass.
+//!
+//! A put to etcd is also sent to the next replica if it gets no response within 50 ms, and the
+//! first response counts.
 
 mod elections;
+mod etcd_subject;
 mod measured_fault;
+mod navarch_subject;
 mod options;
-mod ours;
 mod rejoin;
 mod report;
-mod strike;
 mod subject;
 mod tally;
-mod theirs;
+mod trial;
 
 use std::path::PathBuf;
 
 use measured_fault::Load;
 pub use measured_fault::{Loads, MeasuredFault};
 
+use etcd_subject::EtcdSubject;
 use navarch_host::Instant;
+use navarch_subject::NavarchSubject;
 pub use options::AvailabilityOptions;
-use ours::Ours;
 pub use report::AvailabilityReport;
-use strike::{Arm, Plan};
 use subject::Subject;
 use tally::Tally;
-use theirs::Theirs;
+use trial::{Arm, Plan};
 
 use super::{Build, progress};
 use crate::{
@@ -54,14 +59,14 @@ use crate::{
     report::millis_of,
 };
 
-/// Blows after which it is the other group's turn.
+/// Number of trials on one system before switching to the other.
 const ROUND: usize = 10;
 
-/// Measures what each kind of fault costs clients.
+/// Measures the client downtime that each kind of fault causes.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out; a group that does not come back is such an error.
+/// Fails if the run cannot be completed, including when a group does not recover.
 pub async fn availability(
     host: &Host,
     group: GroupOptions,
@@ -71,13 +76,13 @@ pub async fn availability(
     let etcd = if options.etcd { find_etcd(options.etcd_program.clone()) } else { None };
     let mut run = Run { host, group, build, etcd, report: AvailabilityReport::default(), options };
     if run.options.etcd && run.etcd.is_none() {
-        run.skip("etcd", "it is not installed; run tests/peers/install.sh".to_owned());
+        run.skip("etcd", "etcd is not installed; run tests/peers/install.sh".to_owned());
     }
-    // With none to strike there may still be replicas to wipe.
+    // A count of 0 skips the fault trials but still allows the rejoin measurements.
     let faults = if run.options.count == 0 { Vec::new() } else { run.options.faults.clone() };
-    for blow in faults {
+    for kind in faults {
         for &load in run.options.load.each() {
-            run.measure(blow, load).await?;
+            run.measure(kind, load).await?;
         }
     }
     for nodes in run.options.rejoin.clone() {
@@ -90,58 +95,58 @@ struct Run<'a> {
     host: &'a Host,
     group: GroupOptions,
     options: AvailabilityOptions,
-    /// The program under test, in words.
+    /// The version and hash of the binary under test.
     build: Build,
     etcd: Option<PathBuf>,
     report: AvailabilityReport,
 }
 
 impl Run<'_> {
-    async fn measure(&mut self, blow: MeasuredFault, load: Load) -> Result<(), ChaosError> {
-        let mut record = self.begun(&format!("{}-{}", blow.name(), load.name()), blow);
+    async fn measure(&mut self, kind: MeasuredFault, load: Load) -> Result<(), ChaosError> {
+        let mut record = self.begun(&format!("{}-{}", kind.name(), load.name()), kind);
         let started = self.host.clock.now();
         let second = self.options.second_navarch.clone();
-        if blow == MeasuredFault::RollingUpgrade && second.is_none() {
-            let why = "no second build is named with --second-navarch".to_owned();
-            return self.leave_out(record, blow, (why, started));
+        if kind == MeasuredFault::RollingUpgrade && second.is_none() {
+            let why = "no second build was passed with --second-navarch".to_owned();
+            return self.leave_out(record, kind, (why, started));
         }
-        let program = second.as_deref().filter(|_| blow == MeasuredFault::RollingUpgrade);
-        let plan = Plan { blow, load, many: self.options.clients, program, started };
-        let mut ours = Arm::new(self.host, self.ours(&record.name, blow, 0).await?, started);
-        let mut theirs = self.theirs(&record.name, blow, started).await?;
-        if let Some(why) = theirs.as_ref().and_then(|arm| arm.subject.obstacle(blow)) {
-            record.faults.push(skipped(blow, vec![Theirs::SYSTEM.to_owned()], why.clone()));
-            self.skip(&format!("{} of etcd", blow.name()), why);
+        let program = second.as_deref().filter(|_| kind == MeasuredFault::RollingUpgrade);
+        let plan = Plan { kind, load, many: self.options.clients, program, started };
+        let mut ours = Arm::new(self.host, self.ours(&record.name, kind, 0).await?, started);
+        let mut theirs = self.theirs(&record.name, kind, started).await?;
+        if let Some(why) = theirs.as_ref().and_then(|arm| arm.subject.obstacle(kind)) {
+            record.faults.push(skipped(kind, vec![EtcdSubject::SYSTEM.to_owned()], why.clone()));
+            self.skip(&format!("{} on etcd", kind.name()), why);
             theirs = None;
         }
         let round = if program.is_some() { ours.subject.replicas() } else { ROUND };
         let mut done = 0;
         while done < self.options.count {
             if program.is_some() && done > 0 {
-                // Every replica runs the second build: another group has to be upgraded.
-                ours.subject = self.ours(&record.name, blow, done).await?;
+                // All replicas already run the second build, so the next upgrade needs a new group.
+                ours.subject = self.ours(&record.name, kind, done).await?;
             }
             let turns = done..(done + round).min(self.options.count);
             done = turns.end;
-            ours.strike(plan, turns.clone()).await?;
+            ours.run_trials(plan, turns.clone()).await?;
             if let Some(theirs) = &mut theirs {
-                theirs.strike(plan, turns).await?;
+                theirs.run_trials(plan, turns).await?;
             }
-            progress::say(done, self.options.count, &record.name);
+            progress::print_progress(done, self.options.count, &record.name);
         }
         let theirs = theirs.map(|arm| arm.tally);
-        let etcd = theirs.as_ref().and_then(|tally| tally.record(Theirs::SYSTEM, blow, load));
+        let etcd = theirs.as_ref().and_then(|tally| tally.record(EtcdSubject::SYSTEM, kind, load));
         record.load = ours.curve.points();
         record.faults.extend(ours.tally.faults.iter().cloned());
         record.faults.extend(theirs.into_iter().flat_map(|tally| tally.faults));
         record.faults.sort_by_key(|fault| fault.from_ms);
-        let navarch = ours.tally.record(Ours::SYSTEM, blow, load);
+        let navarch = ours.tally.record(NavarchSubject::SYSTEM, kind, load);
         self.judge(&mut record, &ours.tally, navarch.as_ref());
         record.availability.extend(navarch.into_iter().chain(etcd));
         self.end(record, started)
     }
 
-    /// What must hold of a group of ours.
+    /// Checks that no Navarch write failed and, with `--judge`, that downtime met its target.
     fn judge(
         &mut self,
         record: &mut RunRecord,
@@ -164,7 +169,8 @@ impl Run<'_> {
         let failed = failures.iter().map(|why| format!("{}: failed write: {why}", record.name));
         self.report.violations.extend(failed);
         if measured.is_none() {
-            let problem = format!("{}: no fault took place: nothing was measured", record.name);
+            let problem =
+                format!("{}: no fault was injected, so nothing was measured", record.name);
             self.report.violations.push(problem);
         }
         if !self.options.judge {
@@ -175,7 +181,7 @@ impl Run<'_> {
         };
         let misses = measured.misses();
         let verdict = if misses.is_empty() { Verdict::Held } else { Verdict::Violated };
-        let evidence = format!("{}; claimed: {}", measured.first_write.words(), target.words());
+        let evidence = format!("{}; target: {}", measured.first_write.words(), target.words());
         let (invariant, checked) =
             ("availability-target".to_owned(), measured.first_write.count as u64);
         record.invariants.push(InvariantRecord { invariant, verdict, checked, evidence });
@@ -185,16 +191,19 @@ impl Run<'_> {
     async fn ours(
         &self,
         name: &str,
-        blow: MeasuredFault,
+        kind: MeasuredFault,
         number: usize,
-    ) -> Result<Ours, ChaosError> {
+    ) -> Result<NavarchSubject, ChaosError> {
         let options = self.group_in(&format!("{name}-{number}"));
-        // A proxy before every port costs something: only where it is needed.
-        Ours::start(self.host, GroupOptions { linked: blow == MeasuredFault::Isolate, ..options })
-            .await
+        // Proxies add latency, so they are used only for the partition fault.
+        NavarchSubject::start(
+            self.host,
+            GroupOptions { linked: kind == MeasuredFault::Isolate, ..options },
+        )
+        .await
     }
 
-    /// A group in a directory of its own.
+    /// Returns the group options with a dedicated subdirectory called `name`.
     fn group_in(&self, name: &str) -> GroupOptions {
         let directory = self.group.directory.as_ref().map(|all| all.join(name));
         GroupOptions { directory, ..self.group.clone() }
@@ -203,20 +212,21 @@ impl Run<'_> {
     async fn theirs(
         &self,
         name: &str,
-        blow: MeasuredFault,
+        kind: MeasuredFault,
         started: Instant,
-    ) -> Result<Option<Arm<Theirs>>, ChaosError> {
+    ) -> Result<Option<Arm<EtcdSubject>>, ChaosError> {
         let Some(program) = &self.etcd else { return Ok(None) };
         let directory = self.group.directory.as_ref().map(|all| all.join(format!("etcd-{name}")));
-        let subject = Theirs::start(self.host, program, directory, blow == MeasuredFault::Isolate);
+        let subject =
+            EtcdSubject::start(self.host, program, directory, kind == MeasuredFault::Isolate);
         Ok(Some(Arm::new(self.host, subject.await?, started)))
     }
 
-    fn begun(&self, name: &str, blow: MeasuredFault) -> RunRecord {
+    fn begun(&self, name: &str, kind: MeasuredFault) -> RunRecord {
         RunRecord {
             run: "availability".to_owned(),
             name: name.to_owned(),
-            command: self.options.command(blow),
+            command: self.options.command(kind),
             started_unix_ms: self.host.clock.wall_ms(),
             ..self.build.record()
         }
@@ -225,15 +235,15 @@ impl Run<'_> {
     fn leave_out(
         &mut self,
         mut record: RunRecord,
-        blow: MeasuredFault,
+        kind: MeasuredFault,
         (why, started): (String, Instant),
     ) -> Result<(), ChaosError> {
         self.skip(&record.name, why.clone());
-        record.faults.push(skipped(blow, Vec::new(), why));
+        record.faults.push(skipped(kind, Vec::new(), why));
         self.end(record, started)
     }
 
-    /// Says that something was not measured.
+    /// Prints and records that a measurement was skipped.
     fn skip(&mut self, what: &str, why: String) {
         progress::skipped(what, &why);
         self.report.skipped.push(format!("{what}: {why}"));
@@ -250,7 +260,7 @@ impl Run<'_> {
     }
 }
 
-fn skipped(blow: MeasuredFault, targets: Vec<String>, why: String) -> FaultRecord {
-    let (fault, injection) = (blow.fault().to_owned(), Injection::Skipped);
+fn skipped(kind: MeasuredFault, targets: Vec<String>, why: String) -> FaultRecord {
+    let (fault, injection) = (kind.fault().to_owned(), Injection::Skipped);
     FaultRecord { fault, targets, from_ms: 0, until_ms: None, injection, why }
 }

@@ -12,18 +12,19 @@ use crate::{
     wait::until,
 };
 
-/// How long anything may take that is waited for.
+/// Timeout for each wait in a rejoin trial.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// Clients that register the fleet.
+/// Number of clients that register the nodes.
 const CLIENTS: usize = 64;
 
-/// How long is written at most until the leader has written a snapshot: then a replica without a disk is sent that, and
-/// not the whole log.
+/// Time limit for the replicas to write a snapshot, so that a wiped replica receives it instead of
+/// the whole log.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(180);
 
 impl Run<'_> {
-    /// Wipes a replica of a group with so many nodes, again and again, and measures how long it takes until it serves.
+    /// Repeatedly wipes a replica of a group with `nodes` nodes, and measures the time until it is
+    /// ready again.
     pub(super) async fn rejoin(&mut self, nodes: usize) -> Result<(), ChaosError> {
         let name = format!("rejoin-{nodes}");
         let (host, rejoins) = (self.host, self.options.rejoins);
@@ -54,7 +55,7 @@ impl Run<'_> {
                 injection: Injection::Injected,
                 why: String::new(),
             });
-            progress::say(turn, rejoins, &format!("{}: {waited:.1?}", record.name));
+            progress::print_progress(turn, rejoins, &format!("{}: {waited:.1?}", record.name));
         }
         let took = Spread::of(&took);
         let verdict = if took.count == 0 { Verdict::Unknown } else { Verdict::Held };
@@ -62,14 +63,15 @@ impl Run<'_> {
             invariant: "wiped-replica-rejoins".to_owned(),
             verdict,
             checked: took.count as u64,
-            evidence: format!("each came back as a new voter: {}", took.words()),
+            evidence: format!("every wiped replica rejoined as a new voter: {}", took.words()),
         });
         record.rejoin.push(RejoinRecord { nodes, snapshot_bytes, took });
         self.end(record, started)
     }
 }
 
-/// Registers so many nodes at least, and writes on until the leader has a snapshot of them; answers how many there are.
+/// Registers at least `nodes` nodes and keeps writing until every replica has a snapshot. Returns
+/// the number of nodes.
 async fn fill(host: &Host, group: &Group, nodes: usize) -> Result<u64, ChaosError> {
     let stream = Stream::start(host, group, CLIENTS)?;
     let mut registered = 0;
@@ -80,7 +82,7 @@ async fn fill(host: &Host, group: &Group, nodes: usize) -> Result<u64, ChaosErro
     registered += stream.stop().await.writes.len();
     let snapshots = Snapshots::watch(host, group);
     let updates = Updates::start(host, group, CLIENTS)?;
-    let written = until(host, "a snapshot of every replica", SNAPSHOT_WITHIN, || {
+    let written = until(host, "a snapshot on every replica", SNAPSHOT_WITHIN, || {
         let finished = snapshots.finished();
         let all = finished >= group.len();
         std::future::ready(if all { Ok(()) } else { Err(format!("{finished} were written")) })
@@ -91,22 +93,22 @@ async fn fill(host: &Host, group: &Group, nodes: usize) -> Result<u64, ChaosErro
     written.map(|()| (registered + CLIENTS) as u64)
 }
 
-/// Takes the disk of a replica away; from its next start until it serves as a new voter.
+/// Wipes a replica, and returns the time from its restart until it is ready as a new voter.
 async fn wipe(host: &Host, group: &mut Group, victim: usize) -> Result<Duration, ChaosError> {
     group.kill(victim).await?;
     group.wipe(victim)?;
-    group.let_go(victim, LIMIT).await?;
+    group.remove_member(victim, LIMIT).await?;
     let started = host.clock.now();
     group.start_replica(victim)?;
-    if let Err(error) = group.take_in(victim, LIMIT).await {
-        // One that has ended tells more of it than whoever waited for it.
+    if let Err(error) = group.add_voter(victim, LIMIT).await {
+        // If a replica exited, its status and log explain the failure better than the timeout does.
         group.check_running()?;
         return Err(error);
     }
     Ok(host.clock.now().since(started))
 }
 
-/// Size of the largest file in `directory`, bytes; 0 if there is none.
+/// Returns the size in bytes of the largest file in `directory`, or 0 if there is none.
 fn largest_file(directory: &Path) -> u64 {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let sizes = entries.filter_map(|entry| entry.metadata().ok().map(|metadata| metadata.len()));

@@ -5,16 +5,16 @@ use crate::{
     report::{Report, Spread},
 };
 
-/// What faults cost.
+/// The results of `navarch-chaos availability`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct AvailabilityReport {
-    /// For each fault, load and system.
+    /// The downtime for each fault, load level and system.
     pub measured: Vec<AvailabilityRecord>,
-    /// How long wiped replicas took to rejoin.
+    /// The rejoin times of wiped replicas.
     pub rejoin: Vec<RejoinRecord>,
-    /// What was not measured, and why.
+    /// The skipped measurements, with reasons.
     pub skipped: Vec<String>,
-    /// What must not be: a failed write, and figures that miss their target where that is asked for.
+    /// Failed writes, and missed targets if `--judge` is set.
     pub violations: Vec<String>,
 }
 
@@ -28,8 +28,8 @@ impl Report for AvailabilityReport {
                 ("detect", measured.detect),
                 ("elect", measured.elect),
                 ("first write", Some(measured.first_write)),
-                ("first act", measured.first_act),
-                ("throughput back", measured.recovery),
+                ("first action", measured.first_act),
+                ("throughput recovery", measured.recovery),
             ];
             for (what, spread) in spreads {
                 let Some(Spread { count, p50_ms, p99_ms, max_ms }) = spread else { continue };

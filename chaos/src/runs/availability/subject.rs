@@ -3,62 +3,62 @@ use std::{path::Path, time::Duration};
 use super::measured_fault::MeasuredFault;
 use crate::{error::ChaosError, load::Stream};
 
-/// A group of replicas that is struck: ours, or etcd's.
+/// A replicated system under test: Navarch or etcd.
 pub(super) trait Subject {
-    /// Whose, as the record has it.
+    /// The system's name in records.
     const SYSTEM: &'static str;
 
-    /// Number of replicas.
+    /// Returns the number of replicas.
     fn replicas(&self) -> usize;
 
-    /// The name of replica `index`.
+    /// Returns the name of replica `index`.
     fn name(&self, index: usize) -> String;
 
-    /// Starts `clients` that write, each once its last write is answered.
+    /// Starts `clients` closed-loop writers.
     fn stream(&self, clients: usize) -> Result<Stream, ChaosError>;
 
-    /// The replica that leads.
+    /// Returns the index of the leader.
     async fn leader(&self) -> Result<usize, ChaosError>;
 
-    /// Why a fault cannot be tried; `None`: it can.
-    fn obstacle(&self, blow: MeasuredFault) -> Option<String>;
+    /// Returns the reason why this system cannot be tested with the fault, if any.
+    fn obstacle(&self, kind: MeasuredFault) -> Option<String>;
 
-    /// Kills with -9.
+    /// Kills a replica with SIGKILL.
     async fn kill(&mut self, index: usize) -> Result<(), ChaosError>;
 
-    /// Lets a replica stand still, or go on.
+    /// Pauses or resumes a replica.
     fn pause(&mut self, index: usize, paused: bool) -> Result<(), ChaosError>;
 
-    /// Cuts a replica off from all others, or joins it to them again.
+    /// Partitions a replica from all others, or heals the partition.
     fn isolate(&mut self, index: usize, cut: bool) -> Result<(), ChaosError>;
 
-    /// Has the leader hand over.
+    /// Makes the leader transfer leadership to another replica.
     async fn transfer(&mut self, leader: usize) -> Result<(), ChaosError>;
 
-    /// Stops with SIGTERM, and waits for the end.
+    /// Stops a replica with SIGTERM and waits for it to exit.
     async fn terminate(&mut self, index: usize) -> Result<(), ChaosError>;
 
-    /// Starts a replica that was ended; as another build if one is named.
+    /// Starts a stopped replica, switching to the binary `program` if given.
     fn start(&mut self, index: usize, program: Option<&Path>) -> Result<(), ChaosError>;
 
-    /// Waits until a replica serves.
+    /// Waits until a replica is ready.
     async fn ready(&mut self, index: usize) -> Result<(), ChaosError>;
 
-    /// Remembers where the replicas' logs end.
+    /// Records the current end of the replicas' logs.
     fn mark(&mut self);
 
-    /// What passed within the group since the last mark, after a fault at `wall_ms` that ended the time of the leader
-    /// `old`.
+    /// Returns the failover timings after a fault at `wall_ms` that deposed the leader `old`, using
+    /// the logs since the last `mark`.
     async fn phases(&self, wall_ms: u64, old: usize) -> Result<Phases, ChaosError>;
 }
 
-/// What passed within a group after a fault, as far as it is told from outside.
+/// The durations of the failover phases that can be observed externally.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Phases {
-    /// From the fault until a replica began an election.
+    /// The time from the fault until a replica started an election.
     pub(super) detect: Option<Duration>,
-    /// From there until it led.
+    /// The time from the start of the election until a new leader was elected.
     pub(super) elect: Option<Duration>,
-    /// From the fault until a controller of the new leader had made its first pass.
+    /// The time from the fault until a controller on the new leader completed its first pass.
     pub(super) first_act: Option<Duration>,
 }

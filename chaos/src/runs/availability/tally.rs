@@ -10,10 +10,10 @@ use crate::{
     report::Spread,
 };
 
-/// Failed calls that are kept in words; further ones are counted.
-const MOST_WORDS: usize = 20;
+/// Maximum number of failure messages to store. Further failures are only counted.
+const MAX_MESSAGES: usize = 20;
 
-/// What one blow cost.
+/// The measurements from one trial.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sample {
     pub(super) phases: Phases,
@@ -21,44 +21,44 @@ pub(super) struct Sample {
     pub(super) dip: Option<Dip>,
 }
 
-/// All blows of one kind on one group under one load.
+/// The results of all trials of one fault, on one system at one load level.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tally {
     pub(super) samples: Vec<Sample>,
     pub(super) faults: Vec<FaultRecord>,
-    /// Why calls failed, the first of them.
+    /// The error messages of the first failed calls.
     pub(super) failures: Vec<String>,
     pub(super) failed: u64,
     pub(super) acknowledged: u64,
 }
 
 impl Tally {
-    /// Counts what clients were told.
-    pub(super) fn told(&mut self, told: &Acknowledged) {
-        self.acknowledged += told.writes.len() as u64;
-        self.failed += told.failures.len() as u64;
-        let room = MOST_WORDS.saturating_sub(self.failures.len());
-        self.failures.extend(told.failures.iter().take(room).map(|(_, why)| why.clone()));
+    /// Adds the clients' acknowledged and failed writes to the totals.
+    pub(super) fn add_results(&mut self, results: &Acknowledged) {
+        self.acknowledged += results.writes.len() as u64;
+        self.failed += results.failures.len() as u64;
+        let room = MAX_MESSAGES.saturating_sub(self.failures.len());
+        self.failures.extend(results.failures.iter().take(room).map(|(_, why)| why.clone()));
     }
 
-    /// All of it as a record; none if nothing was measured.
+    /// Aggregates the trials into a record, or returns `None` if there are no samples.
     pub(super) fn record(
         &self,
         system: &str,
-        blow: MeasuredFault,
+        kind: MeasuredFault,
         load: Load,
     ) -> Option<AvailabilityRecord> {
         if self.samples.is_empty() {
             return None;
         }
         let dips: Vec<_> = self.samples.iter().filter_map(|sample| sample.dip).collect();
-        // Its count tells how often it was seen.
+        // Trials without an observed recovery are excluded, which the spread's count reveals.
         let recovery = self.spread(|sample| sample.dip?.recovered);
         let mut lowest: Vec<_> = dips.iter().map(|dip| dip.lowest_percent).collect();
         lowest.sort_unstable();
         Some(AvailabilityRecord {
             system: system.to_owned(),
-            fault: blow.name().to_owned(),
+            fault: kind.name().to_owned(),
             load: load.name().to_owned(),
             detect: self.spread(|sample| sample.phases.detect),
             elect: self.spread(|sample| sample.phases.elect),
@@ -81,9 +81,8 @@ impl Tally {
 mod tests {
     use super::*;
 
-    /// Without it a blow after which throughput never came back would pass for one that cost nothing.
     #[test]
-    fn a_recovery_that_was_not_seen_is_missing_from_the_count() {
+    fn trial_without_throughput_recovery_is_excluded_from_count() {
         let sample = |recovered| Sample {
             first_write: Duration::from_millis(700),
             dip: Some(Dip { lowest_percent: 0, recovered }),

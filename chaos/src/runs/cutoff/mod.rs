@@ -1,8 +1,8 @@
-//! Part of a pool's agents is cut off for several time-outs, and comes back.
+//! Disconnects some of a pool's agents for several heartbeat timeouts, then reconnects them.
 //!
-//! | file | holds |
+//! | file | purpose |
 //! |---|---|
-//! | `pool` | the pool as it is seen and struck: machines, journal, the cloud's ledger |
+//! | `pool` | inspects the pool's instances, events and cloud ledger, and injects the partition |
 
 mod pool;
 
@@ -13,7 +13,7 @@ use navarch_config::parse_duration;
 use navarch_host::Instant;
 use serde::Serialize;
 
-use self::pool::{POOL, Pool, Told};
+use self::pool::{EventCounts, POOL, Pool};
 use super::progress;
 use crate::{
     error::ChaosError,
@@ -22,81 +22,85 @@ use crate::{
     report::{Report, millis},
 };
 
-/// How long anything may take before the run gives up.
+/// Timeout for each wait in the run.
 const LIMIT: Duration = Duration::from_secs(180);
 const HEARTBEAT: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a breaker waits for calm here; ten minutes by default.
+/// The breaker's quiet period before closing, shortened from the default of ten minutes.
 const WINDOW: Duration = Duration::from_secs(10);
-/// More than this part in trouble opens the breaker, percent.
+/// The breaker opens when more than this percentage of nodes is unhealthy.
 const OPENS_ABOVE: u32 = 55;
-/// Of the pool, what may be declared lost a minute, and replaced an hour, percent, at least one.
+/// The percentage of the pool that may be declared lost per minute and replaced per hour. The limit
+/// is at least one node.
 const BUDGET_PERCENT: u32 = 10;
 
-/// `navarch-chaos cutoff`
+/// Options for `navarch-chaos cutoff`.
 #[derive(Args, Clone, Debug)]
 pub struct CutoffOptions {
-    /// Nodes of the pool
+    /// Number of nodes in the pool
     #[arg(long, default_value_t = 200)]
     pub nodes: u32,
-    /// Parts of it that are cut off, percent; each of a fresh group
+    /// Percentages of the pool to disconnect; each uses a new group
     #[arg(long, default_value = "30,60,100", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=100))]
     pub shares: Vec<u32>,
-    /// For how long, at least three of the time-outs of 3s
+    /// Duration of the disconnection; should be at least three times the 3s heartbeat timeout
     #[arg(long, default_value = "30s", value_parser = parse_duration)]
     pub cut: Duration,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos cutoff`.
 #[derive(Clone, Debug, Serialize)]
 pub struct CutoffReport {
-    /// One a share, in the order in which they were asked for.
+    /// The result for each percentage, in the requested order.
     pub shares: Vec<Share>,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// What came of one part.
+/// The result of disconnecting one percentage of the pool.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Share {
-    /// Percent of the pool.
+    /// The percentage of the pool that was disconnected.
     pub percent: u32,
-    /// Nodes that fell silent.
+    /// The number of disconnected nodes.
     pub silent: usize,
-    /// Nodes declared lost while they were.
+    /// The number of nodes declared lost during the partition.
     pub lost: usize,
-    /// From the cut until a breaker was seen open, seconds; none: none was.
+    /// The seconds from the start of the partition until a breaker was seen open, or `None` if none
+    /// opened.
     pub breaker_after_s: Option<f64>,
-    /// Machines ordered in place of others while they were silent.
+    /// The number of replacements requested during the partition.
     pub replaced: usize,
-    /// Those that were ordered while a breaker was open.
+    /// The number of replacements requested while a breaker was open.
     pub past_the_breaker: usize,
-    /// Machines ordered in place of others after all beat again.
+    /// The number of replacements requested after all nodes had reconnected.
     pub replaced_after: usize,
-    /// Machines bought beyond the pool's target.
+    /// The number of instances launched beyond the pool's target.
     pub surplus: usize,
-    /// From the end of the cut until all were known to have beaten, seconds; digests are up to five seconds late.
+    /// The seconds from the end of the partition until all nodes had a recorded heartbeat.
+    /// Heartbeat digests add up to five seconds.
     pub beating_after_s: f64,
-    /// Whether all breakers were closed at the end.
+    /// Whether all breakers were closed at the end of the run.
     pub closed: bool,
 }
 
-/// Cuts each part of a fresh pool off and lets it come back; judges what was lost and replaced.
+/// Disconnects and reconnects each percentage of a new pool, and checks how many nodes were
+/// declared lost and replaced.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out, or a pool does not come up or back.
+/// Fails if the run cannot be completed, or a pool does not start or recover.
 pub async fn cutoff(
     host: &Host,
     group: GroupOptions,
     options: CutoffOptions,
 ) -> Result<CutoffReport, ChaosError> {
     let mut report = CutoffReport { shares: Vec::new(), violations: Vec::new() };
-    for (place, percent) in options.shares.iter().enumerate() {
+    for (index, percent) in options.shares.iter().enumerate() {
         let share = one(host, group.clone(), (options.nodes, *percent, options.cut)).await?;
-        report.violations.extend(share.complaints(options.nodes, options.cut));
+        report.violations.extend(share.problems(options.nodes, options.cut));
         report.shares.push(share);
-        progress::say(place + 1, options.shares.len(), "parts cut off");
+        progress::print_progress(index + 1, options.shares.len(), "partitions tested");
     }
     Ok(report)
 }
@@ -108,12 +112,13 @@ async fn one(
 ) -> Result<Share, ChaosError> {
     let group = Group::start(host, prepared(group, nodes)).await?;
     let pool = Pool { host, client: group.client()?, cloud: group.cloud_address() };
-    pool.wait_beating(nodes, 0, LIMIT).await?;
-    // Registration counts as a beat: only now can silence be told.
+    pool.wait_for_heartbeats(nodes, 0, LIMIT).await?;
+    // Registration counts as a heartbeat, so missing heartbeats are detectable only after one
+    // timeout.
     host.clock.sleep(TIMEOUT).await;
     let mut machines = pool.machines().await?;
     machines.truncate((nodes * percent).div_ceil(100) as usize);
-    let before = pool.read(Told::default()).await?;
+    let before = pool.read(EventCounts::default()).await?;
 
     let cut_at = host.clock.now();
     pool.cut(&machines).await?;
@@ -121,10 +126,11 @@ async fn one(
     let silent = pool.read(before).await?;
     let (healed, healed_ms) = (host.clock.now(), host.clock.wall_ms());
     pool.heal(&machines).await?;
-    pool.wait_beating(nodes, healed_ms, LIMIT).await?;
-    let beating = host.clock.now().since(healed);
+    pool.wait_for_heartbeats(nodes, healed_ms, LIMIT).await?;
+    let reconnect_time = host.clock.now().since(healed);
     let back = pool.read(silent).await?;
-    // The breaker closes after a window of calm; a flood of losses would follow within two time-outs.
+    // The breaker closes after its quiet period, and any wave of losses would follow within two
+    // timeouts.
     host.clock.sleep(WINDOW + TIMEOUT * 3).await;
     let after = pool.read(back).await?;
     Ok(Share {
@@ -135,13 +141,13 @@ async fn one(
         replaced: silent.replacements - before.replacements,
         past_the_breaker: after.past_the_breaker - before.past_the_breaker,
         replaced_after: after.replacements - back.replacements,
-        surplus: pool.bought().await?.saturating_sub(nodes as usize),
-        beating_after_s: seconds(beating),
+        surplus: pool.launched().await?.saturating_sub(nodes as usize),
+        beating_after_s: seconds(reconnect_time),
         closed: !pool.is_stopped().await?,
     })
 }
 
-/// Waits until `end`; how long after `since` a breaker was first seen open.
+/// Polls until `end`, and returns how long after `since` a breaker was first seen open.
 async fn watch_breaker(
     pool: &Pool<'_>,
     since: Instant,
@@ -189,11 +195,11 @@ fn seconds(duration: Duration) -> f64 {
 }
 
 impl Share {
-    fn complaints(&self, nodes: u32, cut: Duration) -> Vec<String> {
-        let mut complaints = Vec::new();
-        let mut expect = |holds: bool, complaint: String| {
+    fn problems(&self, nodes: u32, cut: Duration) -> Vec<String> {
+        let mut problems = Vec::new();
+        let mut expect = |holds: bool, message: String| {
             if !holds {
-                complaints.push(format!("{} %: {complaint}", self.percent));
+                problems.push(format!("{} %: {message}", self.percent));
             }
         };
         let budget = (nodes * BUDGET_PERCENT / 100).max(1) as usize;
@@ -201,20 +207,26 @@ impl Share {
         let mass = self.silent > 2 && self.percent > OPENS_ABOVE;
         let lost = self.lost;
         let most = if mass { 0 } else { budget * minutes };
-        expect(lost <= most, format!("{lost} nodes were declared lost, {most} may be"));
+        expect(lost <= most, format!("{lost} nodes were declared lost; the limit is {most}"));
         let replaced = self.replaced;
         let most = if mass { 0 } else { budget };
-        expect(replaced <= most, format!("{replaced} machines were replaced, {most} may be"));
+        expect(
+            replaced <= most,
+            format!("{replaced} instances were replaced; the limit is {most}"),
+        );
         let opened = self.breaker_after_s.is_some();
-        expect(opened == mass, format!("a breaker opened: {opened}, and it should: {mass}"));
+        expect(opened == mass, format!("breaker opened: {opened}, expected: {mass}"));
         let past = self.past_the_breaker;
-        expect(past == 0, format!("{past} machines were replaced past an open breaker"));
+        expect(past == 0, format!("{past} instances were replaced while a breaker was open"));
         let after = self.replaced_after;
-        expect(after == 0, format!("{after} machines were replaced after all beat again"));
+        expect(after == 0, format!("{after} instances were replaced after all nodes reconnected"));
         let surplus = self.surplus;
-        expect(surplus <= replaced, format!("{surplus} machines bought for {replaced} replaced"));
-        expect(self.closed, "a breaker is still open after a window of calm".to_owned());
-        complaints
+        expect(
+            surplus <= replaced,
+            format!("{surplus} extra instances were launched for {replaced} replacements"),
+        );
+        expect(self.closed, "a breaker is still open after its quiet period".to_owned());
+        problems
     }
 }
 
@@ -227,8 +239,8 @@ impl Report for CutoffReport {
             "breaker opened after",
             "replaced during",
             "replaced after healing",
-            "bought beyond the target",
-            "all beating after",
+            "launched beyond the target",
+            "all reconnected after",
         ];
         let row = |share: &Share| {
             let opened = share.breaker_after_s.map(|after_s| format!("{after_s:.1} s"));
@@ -255,9 +267,8 @@ impl Report for CutoffReport {
 mod tests {
     use super::*;
 
-    /// Without it the run would print what the breaker let through and call it good.
     #[test]
-    fn what_slips_through_is_told() {
+    fn cutoff_limits_and_breaker_failures_are_reported() {
         let cut = Duration::from_secs(30);
         let few = Share {
             percent: 30,
@@ -286,9 +297,9 @@ mod tests {
             (Share { breaker_after_s: None, ..mass }, 1),
             (bad, 3),
         ];
-        for (share, complaints) in table {
-            let told = share.complaints(200, cut);
-            assert_eq!(told.len(), complaints, "{told:?}");
+        for (share, problems) in table {
+            let found = share.problems(200, cut);
+            assert_eq!(found.len(), problems, "{found:?}");
         }
     }
 }

@@ -10,14 +10,14 @@ use navarch_proto::{api, timestamp::to_unix_ms};
 
 use crate::{error::ChaosError, host::Host, load::journal, proc::http, wait::until};
 
-/// The pool that is cut.
+/// Name of the pool under test.
 pub(super) const POOL: &str = "cut";
-/// Limit of one call.
+/// Timeout for each API call.
 const CALL_LIMIT: Duration = Duration::from_secs(25);
-/// Agents that are cut at a time.
-const AT_ONCE: usize = 32;
+/// Number of agents to disconnect or reconnect concurrently.
+const CONCURRENCY: usize = 32;
 
-/// A pool of real replicas and of a fake cloud, as a run sees and strikes it.
+/// A handle for inspecting the test pool and disconnecting its agents.
 pub(super) struct Pool<'a> {
     pub(super) host: &'a Host,
     pub(super) client: Client,
@@ -25,37 +25,41 @@ pub(super) struct Pool<'a> {
     pub(super) cloud: String,
 }
 
-/// What the journal tells.
+/// Counts derived from the event log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Told {
-    /// The last event that was read.
+pub(super) struct EventCounts {
+    /// The index of the last event read.
     pub(super) index: u64,
-    /// Nodes declared lost.
+    /// The number of nodes declared lost.
     pub(super) lost: usize,
-    /// Machines ordered in place of others.
+    /// The number of replacements requested.
     pub(super) replacements: usize,
-    /// Those of them that were ordered while a breaker was open.
+    /// The number of replacements requested while a breaker was open.
     pub(super) past_the_breaker: usize,
-    /// Whether any breaker of the pool or of all is open.
+    /// The number of breakers that are currently open.
     pub(super) open: usize,
 }
 
 impl Pool<'_> {
-    /// Waits until so many nodes have beaten since `since_ms` of wall time, and none is lost. A replica that does not
-    /// lead knows of beats by digests, up to five seconds late.
-    pub(super) async fn wait_beating(
+    /// Waits until `nodes` nodes have sent a heartbeat after wall time `since_ms` and none is lost.
+    /// Followers learn of heartbeats through digests, up to five seconds late.
+    pub(super) async fn wait_for_heartbeats(
         &self,
         nodes: u32,
         since_ms: u64,
         limit: Duration,
     ) -> Result<(), ChaosError> {
-        until(self.host, "a pool whose nodes all beat", limit, || async {
+        until(self.host, "heartbeats from all of the pool's nodes", limit, || async {
             let answer = self.nodes().await.map_err(|error| error.to_string())?;
-            let here: Vec<_> = answer.iter().filter(|node| is_here(node)).collect();
-            let is_beating = |node: &&&api::NodeInfo| !node.lost && beat_ms(node) > since_ms;
-            match here.iter().filter(is_beating).count() {
-                beating if beating >= nodes as usize && beating == here.len() => Ok(()),
-                beating => Err(format!("{beating} of {} beat, {nodes} should", here.len())),
+            let here: Vec<_> = answer.iter().filter(|node| is_live(node)).collect();
+            let is_alive =
+                |node: &&&api::NodeInfo| !node.lost && last_heartbeat_ms(node) > since_ms;
+            match here.iter().filter(is_alive).count() {
+                alive if alive >= nodes as usize && alive == here.len() => Ok(()),
+                alive => Err(format!(
+                    "{alive} of {} nodes sent a heartbeat; expected {nodes}",
+                    here.len()
+                )),
             }
         })
         .await
@@ -67,34 +71,35 @@ impl Pool<'_> {
         Ok(answer.await.map_err(ChaosError::call("list the nodes"))?.message.nodes)
     }
 
-    /// The machines of nodes that run, by the cloud's ids.
+    /// Returns the cloud IDs of all running instances, sorted.
     pub(super) async fn machines(&self) -> Result<Vec<String>, ChaosError> {
         let state = api::InstanceState::Running.into();
         let request = api::ListInstancesRequest { state, ..Default::default() };
         let answer =
             self.client.call::<ListInstances>(request, &CallOptions::within(CALL_LIMIT)).await;
-        let instances = answer.map_err(ChaosError::call("list the machines"))?.message.instances;
+        let instances = answer.map_err(ChaosError::call("list the instances"))?.message.instances;
         let mut machines: Vec<_> = instances.into_iter().map(|one| one.provider_ref).collect();
         machines.sort_unstable();
         Ok(machines)
     }
 
-    /// Cuts the agents of these machines off: they are rented, and say nothing.
+    /// Stops the agents of these instances, while the instances keep running.
     pub(super) async fn cut(&self, machines: &[String]) -> Result<(), ChaosError> {
-        self.strike(machines, ("kill", r#"{"machine": "stays"}"#, &[200])).await
+        self.post_to_each(machines, ("kill", r#"{"machine": "stays"}"#, &[200])).await
     }
 
-    /// Has the agents say something again; a machine that was given back meanwhile has none.
+    /// Restarts the agents of these instances, ignoring instances that were terminated in the
+    /// meantime.
     pub(super) async fn heal(&self, machines: &[String]) -> Result<(), ChaosError> {
-        self.strike(machines, ("revive", "{}", &[200, 404, 409])).await
+        self.post_to_each(machines, ("revive", "{}", &[200, 404, 409])).await
     }
 
-    async fn strike(
+    async fn post_to_each(
         &self,
         machines: &[String],
         (verb, body, expected): (&str, &str, &[u16]),
     ) -> Result<(), ChaosError> {
-        let struck = stream::iter(machines).map(|machine| async move {
+        let requests = stream::iter(machines).map(|machine| async move {
             let path = format!("/v1/admin/instances/{machine}/{verb}");
             let answer = http::post(self.host, &self.cloud, (&path, body), CALL_LIMIT).await;
             let answer = answer.map_err(|problem| tool(&problem))?;
@@ -103,14 +108,14 @@ impl Pool<'_> {
                 false => Err(tool(&format!("{path}: {} {}", answer.status, answer.body))),
             }
         });
-        let mut struck = struck.buffer_unordered(AT_ONCE);
-        while let Some(one) = struck.next().await {
+        let mut requests = requests.buffer_unordered(CONCURRENCY);
+        while let Some(one) = requests.next().await {
             one?;
         }
         Ok(())
     }
 
-    /// Whether losses and replacements are stopped.
+    /// Returns whether a breaker is open, which stops losses and replacements.
     pub(super) async fn is_stopped(&self) -> Result<bool, ChaosError> {
         let request = api::GetFleetStatusRequest::default();
         let answer =
@@ -119,14 +124,14 @@ impl Pool<'_> {
         Ok(status.open_breakers.iter().any(|breaker| breaker.open))
     }
 
-    /// What the journal has told since `told`, added to it.
-    pub(super) async fn read(&self, mut told: Told) -> Result<Told, ChaosError> {
-        journal(&self.client, told.index).await?.iter().for_each(|event| told.take(event));
-        Ok(told)
+    /// Returns the given counts, updated with all newer events.
+    pub(super) async fn read(&self, mut counts: EventCounts) -> Result<EventCounts, ChaosError> {
+        journal(&self.client, counts.index).await?.iter().for_each(|event| counts.take(event));
+        Ok(counts)
     }
 
-    /// Machines that the cloud sold in all.
-    pub(super) async fn bought(&self) -> Result<usize, ChaosError> {
+    /// Returns the total number of instances that the cloud has launched.
+    pub(super) async fn launched(&self) -> Result<usize, ChaosError> {
         let ledger = http::get(self.host, &self.cloud, "/v1/ledger", CALL_LIMIT).await;
         let ledger = ledger.map_err(|problem| tool(&problem))?.body;
         let entries = ledger.lines().filter_map(|line| serde_json::from_str(line).ok());
@@ -134,8 +139,8 @@ impl Pool<'_> {
     }
 }
 
-impl Told {
-    /// The journal is in order, so that what stands after the opening of a breaker came after it.
+impl EventCounts {
+    /// Updates the counts with the next event. Events must be applied in log order.
     fn take(&mut self, event: &api::FleetEvent) {
         self.index = event.index;
         match event.kind.as_str() {
@@ -151,13 +156,14 @@ impl Told {
     }
 }
 
-/// When a node beat last, in milliseconds since the Unix epoch; 0: never.
-fn beat_ms(node: &api::NodeInfo) -> u64 {
+/// Returns the time of the node's last heartbeat in milliseconds since the Unix epoch, or 0 if
+/// there was none.
+fn last_heartbeat_ms(node: &api::NodeInfo) -> u64 {
     node.last_heartbeat.as_ref().map_or(0, to_unix_ms)
 }
 
-/// Whether a node's machine is not gone.
-fn is_here(node: &api::NodeInfo) -> bool {
+/// Returns whether the node has not been terminated.
+fn is_live(node: &api::NodeInfo) -> bool {
     node.status() != api::NodeStatus::Terminated
 }
 
@@ -169,16 +175,15 @@ fn tool(problem: &str) -> ChaosError {
 mod tests {
     use super::*;
 
-    /// Without it a replacement that slipped past the breaker would be taken for one from before it.
     #[test]
-    fn replacements_are_told_from_those_past_the_breaker() {
+    fn replacements_with_open_breaker_are_counted_separately() {
         let event = |index: u64, kind: &str, field: &str| api::FleetEvent {
             index,
             kind: kind.to_owned(),
             changes: vec![api::FieldChange { field: field.to_owned(), ..Default::default() }],
             ..Default::default()
         };
-        let mut told = Told::default();
+        let mut counts = EventCounts::default();
         for (kind, field) in [
             ("instance-requested", "replaces"),
             ("instance-requested", "pool"),
@@ -188,9 +193,10 @@ mod tests {
             ("node-lost", ""),
             ("instance-requested", "replaces"),
         ] {
-            told.take(&event(told.index + 1, kind, field));
+            counts.take(&event(counts.index + 1, kind, field));
         }
-        let expected = Told { index: 7, lost: 1, replacements: 3, past_the_breaker: 1, open: 0 };
-        assert_eq!(told, expected);
+        let expected =
+            EventCounts { index: 7, lost: 1, replacements: 3, past_the_breaker: 1, open: 0 };
+        assert_eq!(counts, expected);
     }
 }

@@ -1,6 +1,7 @@
-//! Leaders die while nodes fall ill and are cleared; whoever observes must be told of every change.
+//! Kills leaders while nodes become unhealthy and are uncordoned, and checks that a webhook is
+//! notified of every change.
 
-mod patients;
+mod faulty_nodes;
 mod recipient;
 
 use std::{
@@ -13,8 +14,8 @@ use navarch_proto::api::FleetEvent;
 use serde::Serialize;
 
 use self::{
-    patients::Patients,
-    recipient::{Recipient, Told},
+    faulty_nodes::FaultyNodes,
+    recipient::{Notification, Recipient},
 };
 use super::progress;
 use crate::{
@@ -26,46 +27,47 @@ use crate::{
     wait::until,
 };
 
-/// How long a replica may take to serve, and what is left to be told: far above what it takes.
+/// Timeout for a replica to become ready, and for pending notifications to arrive.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How long the group serves before each blow.
-const PEACE: Duration = Duration::from_secs(1);
+/// Steady-state period before each leader kill.
+const STEADY_STATE: Duration = Duration::from_secs(1);
 
-/// `navarch-chaos observers`
+/// Options for `navarch-chaos observers`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct ObserversOptions {
-    /// Leaders to kill
+    /// Number of leaders to kill
     #[arg(long, default_value_t = 20)]
     pub failovers: usize,
-    /// Nodes that fall ill and are cleared in turn
+    /// Number of nodes that alternate between unhealthy and uncordoned
     #[arg(long, default_value_t = 50)]
     pub nodes: usize,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos observers`.
 #[derive(Clone, Debug, Serialize)]
 pub struct ObserversReport {
-    /// Leaders killed.
+    /// The number of leaders killed.
     pub failovers: usize,
-    /// Changes of health in the journal.
+    /// The number of health changes in the event log.
     pub changes: usize,
-    /// Those of them to unhealthy.
+    /// The number of changes to unhealthy.
     pub to_unhealthy: usize,
-    /// Changes that were told, each counted once.
+    /// The number of distinct changes that the webhook received.
     pub told: usize,
-    /// Changes that were told again after they had been taken in; the event index tells them apart.
+    /// The number of duplicate deliveries, identified by event index.
     pub told_again: usize,
-    /// Calls that the observer did not take in, so that they had to come again.
+    /// The number of webhook calls that were deliberately rejected to force a retry.
     pub troubles: usize,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Kills leaders while health changes, and compares what a webhook was told with the journal.
+/// Kills leaders while node health changes, and compares the webhook's notifications with the event
+/// log.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out.
+/// Fails if the run cannot be completed.
 pub async fn observers(
     host: &Host,
     group: GroupOptions,
@@ -75,28 +77,28 @@ pub async fn observers(
     let url = recipient.listen(host).await?;
     let mut group = Group::start(host, prepared(group, &url)).await?;
     let client = group.client()?;
-    let patients = Patients::admit(host, client.clone(), options.nodes).await?;
+    let patients = FaultyNodes::start(host, client.clone(), options.nodes).await?;
     for failover in 1..=options.failovers {
-        host.clock.sleep(PEACE).await;
+        host.clock.sleep(STEADY_STATE).await;
         let leader = group.leader(LIMIT).await?;
         group.kill(leader).await?;
         group.leader(LIMIT).await?;
         group.bring_back(leader, LIMIT).await?;
-        progress::say(failover, options.failovers, "leaders killed");
+        progress::print_progress(failover, options.failovers, "leaders killed");
     }
-    let failed = patients.discharge().await;
+    let failed = patients.stop().await;
     let events = journal(&client, 0).await?;
     let changes: BTreeMap<_, _> = events.iter().filter_map(change).collect();
-    let all_told = until(host, "the news of every change", LIMIT, || async {
+    let all_delivered = until(host, "delivery of every health change", LIMIT, || async {
         let counts = recipient.counts();
         let missing = changes.keys().filter(|index| !counts.contains_key(index)).count();
         if missing == 0 { Ok(()) } else { Err(format!("{missing} are missing")) }
     });
-    let missing = all_told.await.err().map(|late| late.to_string());
-    let mut violations = compare(&changes, &recipient.told());
+    let missing = all_delivered.await.err().map(|late| late.to_string());
+    let mut violations = compare(&changes, &recipient.received());
     violations.extend(missing);
     if failed > 0 {
-        violations.push(format!("{failed} reports or clearings failed"));
+        violations.push(format!("{failed} health reports or uncordon commands failed"));
     }
     let counts = recipient.counts();
     Ok(ObserversReport {
@@ -105,33 +107,34 @@ pub async fn observers(
         to_unhealthy: changes.values().filter(|change| change.to == "unhealthy").count(),
         told: counts.len(),
         told_again: counts.values().map(|count| count - 1).sum(),
-        troubles: recipient.troubles(),
+        troubles: recipient.rejections(),
         violations,
     })
 }
 
-/// The change of health that an event tells of, by its index.
-fn change(event: &FleetEvent) -> Option<(u64, Told)> {
+/// Extracts the health change from an event, keyed by event index.
+fn change(event: &FleetEvent) -> Option<(u64, Notification)> {
     let to = event.changes.iter().find(|change| change.field == "health")?.after.clone();
     let node_id = event.subject.strip_prefix("node/")?.to_owned();
-    Some((event.index, Told { event_index: event.index, node_id, to }))
+    Some((event.index, Notification { event_index: event.index, node_id, to }))
 }
 
-/// What was told must be in the journal as it was told, and come first in the order of the journal for each node.
-fn compare(changes: &BTreeMap<u64, Told>, told: &[Told]) -> Vec<String> {
+/// Checks that every notification matches an event, and that each node's first deliveries are in
+/// event order.
+fn compare(changes: &BTreeMap<u64, Notification>, received: &[Notification]) -> Vec<String> {
     let (mut last, mut seen) = (BTreeMap::new(), BTreeSet::new());
     let mut violations = Vec::new();
-    for one in told {
-        let Told { event_index: index, node_id, .. } = one;
+    for one in received {
+        let Notification { event_index: index, node_id, .. } = one;
         if changes.get(index) != Some(one) {
-            violations.push(format!("told of {one:?}, and the journal has no such change"));
+            violations.push(format!("received {one:?}, which matches no change in the event log"));
         }
         if !seen.insert(*index) {
             continue;
         }
         let before = last.insert(node_id.as_str(), *index).unwrap_or(0);
         if before > *index {
-            violations.push(format!("{node_id}: event {index} was told after event {before}"));
+            violations.push(format!("{node_id}: event {index} was delivered after event {before}"));
         }
     }
     violations
@@ -148,11 +151,11 @@ impl Report for ObserversReport {
         let row = |name: &str, value: usize| vec![name.to_owned(), value.to_string()];
         vec![
             row("leaders killed", self.failovers),
-            row("changes of health", self.changes),
+            row("health changes", self.changes),
             row("to unhealthy", self.to_unhealthy),
-            row("told", self.told),
-            row("told again", self.told_again),
-            row("calls not taken in", self.troubles),
+            row("delivered", self.told),
+            row("delivered again", self.told_again),
+            row("webhook calls rejected", self.troubles),
         ]
     }
 
@@ -165,22 +168,40 @@ impl Report for ObserversReport {
 mod tests {
     use super::*;
 
-    fn told(event_index: u64, node_id: &str, to: &str) -> Told {
-        Told { event_index, node_id: node_id.to_owned(), to: to.to_owned() }
+    fn notification(event_index: u64, node_id: &str, to: &str) -> Notification {
+        Notification { event_index, node_id: node_id.to_owned(), to: to.to_owned() }
     }
 
-    /// Without it a run could take wrong news for right ones.
     #[test]
-    fn wrong_news_are_seen() {
-        let all = [told(1, "a", "unhealthy"), told(2, "b", "unhealthy"), told(3, "a", "unknown")];
+    fn unknown_or_out_of_order_notification_is_a_violation() {
+        let all = [
+            notification(1, "a", "unhealthy"),
+            notification(2, "b", "unhealthy"),
+            notification(3, "a", "unknown"),
+        ];
         let changes: BTreeMap<_, _> =
             all.iter().map(|one| (one.event_index, one.clone())).collect();
         let [first, second, third] = all.clone();
         assert!(compare(&changes, &all).is_empty());
         let again = [first.clone(), third.clone(), first.clone(), second.clone(), third.clone()];
-        assert!(compare(&changes, &again).is_empty(), "repeats and other nodes' order are fine");
-        assert_eq!(compare(&changes, &[third, first]).len(), 1, "the order of one node");
-        assert_eq!(compare(&changes, &[told(2, "a", "unhealthy")]).len(), 1, "another node");
-        assert_eq!(compare(&changes, &[told(9, "a", "unhealthy")]).len(), 1, "no such event");
+        assert!(
+            compare(&changes, &again).is_empty(),
+            "duplicates and reordering across nodes are allowed"
+        );
+        assert_eq!(
+            compare(&changes, &[third, first]).len(),
+            1,
+            "one node's events are out of order"
+        );
+        assert_eq!(
+            compare(&changes, &[notification(2, "a", "unhealthy")]).len(),
+            1,
+            "the notification names the wrong node"
+        );
+        assert_eq!(
+            compare(&changes, &[notification(9, "a", "unhealthy")]).len(),
+            1,
+            "no such event"
+        );
     }
 }

@@ -9,74 +9,78 @@ use tokio::net::TcpListener;
 
 use crate::{error::ChaosError, host::Host};
 
-/// One call in so many is refused with an error that asks for another try.
-const TROUBLE_EVERY: usize = 7;
+/// One in this many webhook calls fails with a retryable error.
+const REJECT_EVERY: usize = 7;
 
-/// What is told of a change of health, as far as it matters here.
+/// The fields of a health notification that this test checks.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
-pub(super) struct Told {
+pub(super) struct Notification {
     pub(super) event_index: u64,
     pub(super) node_id: String,
     pub(super) to: String,
 }
 
-/// Whoever is told of health over a webhook; it has trouble now and then.
+/// A health webhook receiver that periodically rejects calls.
 #[derive(Clone, Default)]
-pub(super) struct Recipient(Arc<Mutex<Book>>);
+pub(super) struct Recipient(Arc<Mutex<CallLog>>);
 
 #[derive(Default)]
-struct Book {
+struct CallLog {
     calls: usize,
-    troubles: usize,
-    /// What was taken in, in the order of its coming.
-    told: Vec<Told>,
+    rejections: usize,
+    /// The accepted notifications, in order of arrival.
+    received: Vec<Notification>,
 }
 
 impl Recipient {
-    /// Listens on a port of its own; answers its url.
+    /// Starts the webhook server on a free port and returns its URL.
     pub(super) async fn listen(&self, host: &Host) -> Result<String, ChaosError> {
         let listener = TcpListener::bind("127.0.0.1:0").await;
-        let listener = listener.map_err(ChaosError::system("listen for the webhook"))?;
-        let address = listener.local_addr().map_err(ChaosError::system("name the webhook"))?;
-        let router = Router::new().route("/health", post(Self::take_in)).with_state(self.clone());
+        let listener = listener.map_err(ChaosError::system("bind the webhook port"))?;
+        let address =
+            listener.local_addr().map_err(ChaosError::system("get the webhook address"))?;
+        let router = Router::new().route("/health", post(Self::receive)).with_state(self.clone());
         host.spawner.spawn("recipient", async move {
-            // It ends with the run.
+            // The server runs until the process exits.
             let _ = axum::serve(listener, router).await;
         });
         Ok(format!("http://{address}/health"))
     }
 
-    async fn take_in(State(own): State<Self>, Json(told): Json<Told>) -> StatusCode {
-        let mut book = own.lock();
-        book.calls += 1;
-        if book.calls.is_multiple_of(TROUBLE_EVERY) {
-            book.troubles += 1;
+    async fn receive(
+        State(recipient): State<Self>,
+        Json(received): Json<Notification>,
+    ) -> StatusCode {
+        let mut log = recipient.lock();
+        log.calls += 1;
+        if log.calls.is_multiple_of(REJECT_EVERY) {
+            log.rejections += 1;
             return StatusCode::INTERNAL_SERVER_ERROR;
         }
-        book.told.push(told);
+        log.received.push(received);
         StatusCode::OK
     }
 
-    /// Calls that were refused.
-    pub(super) fn troubles(&self) -> usize {
-        self.lock().troubles
+    /// Returns the number of rejected calls.
+    pub(super) fn rejections(&self) -> usize {
+        self.lock().rejections
     }
 
-    /// What was taken in, in the order of its coming.
-    pub(super) fn told(&self) -> Vec<Told> {
-        self.lock().told.clone()
+    /// Returns the accepted notifications, in order of arrival.
+    pub(super) fn received(&self) -> Vec<Notification> {
+        self.lock().received.clone()
     }
 
-    /// How often each event was taken in.
+    /// Returns how many times each event index was accepted.
     pub(super) fn counts(&self) -> BTreeMap<u64, usize> {
         let mut counts = BTreeMap::new();
-        for told in &self.lock().told {
-            *counts.entry(told.event_index).or_default() += 1;
+        for received in &self.lock().received {
+            *counts.entry(received.event_index).or_default() += 1;
         }
         counts
     }
 
-    fn lock(&self) -> MutexGuard<'_, Book> {
+    fn lock(&self) -> MutexGuard<'_, CallLog> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -9,7 +9,7 @@ use std::{
 use futures::stream::{self, StreamExt as _};
 use navarch_agent::{
     client_options,
-    heartbeat::{LONGEST_CALL, after_beat},
+    heartbeat::{LONGEST_CALL, next_heartbeat_delay},
 };
 use navarch_client::{
     CallOptions, Client, Failure,
@@ -21,18 +21,18 @@ use navarch_proto::api;
 use super::SilenceOptions;
 use crate::{error::ChaosError, host::Host, report::millis_of};
 
-/// GPUs of a node.
+/// Number of GPUs per simulated node.
 const GPUS: i32 = 8;
-/// Registrations under way at once.
+/// Number of concurrent registrations.
 const REGISTRATIONS: usize = 256;
-/// What rates are counted in.
+/// Length of the time buckets in which heartbeats are counted.
 pub(super) const TICK: Duration = Duration::from_millis(100);
-/// Time that is counted: far more than a run takes.
+/// Number of time buckets, enough for 24 hours.
 const TICKS: usize = 24 * 36_000;
 
-/// Agents that only beat. Each goes by the loop of `navarch_agent`'s heartbeat (one call an interval, retried by the
-/// client for a second, a missed one not made up for) over the client that agents use, with
-/// their options; several may share a connection.
+/// Simulated agents that only send heartbeats. They use the real agent's client options and
+/// schedule: one call per interval, retried for a second, with no catch-up for missed calls.
+/// Several agents may share a connection.
 pub(super) struct Agents {
     shared: Arc<Shared>,
     tasks: Vec<TaskHandle>,
@@ -42,16 +42,17 @@ struct Shared {
     host: Host,
     interval: Duration,
     origin: Instant,
-    /// Beats answered in each tick since the origin.
+    /// The number of acknowledged heartbeats in each tick since `origin`.
     answered: Vec<AtomicU64>,
-    /// When each node's last beat was answered, in milliseconds since the origin; 0: never.
+    /// Each node's last acknowledged heartbeat, in milliseconds since `origin`, or 0 if there was
+    /// none.
     last_ms: Vec<AtomicU64>,
     failed: AtomicU64,
     forgotten: AtomicU64,
 }
 
 impl Agents {
-    /// Registers so many nodes and has them beat.
+    /// Registers the nodes and starts their heartbeats.
     pub(super) async fn start(
         host: &Host,
         addresses: &[String],
@@ -84,13 +85,14 @@ impl Agents {
         });
         let tasks = (0..nodes).map(|number| {
             let (shared, client) = (Arc::clone(&shared), clients[number / sharing].clone());
-            host.spawner.spawn("agent", async move { shared.beat(&client, number).await })
+            host.spawner
+                .spawn("agent", async move { shared.send_heartbeats(&client, number).await })
         });
         let tasks = tasks.collect();
         Ok(Self { shared, tasks })
     }
 
-    /// Beats that were answered in each tick from `since` on.
+    /// Returns the acknowledged heartbeats in each of `ticks` ticks, starting at `since`.
     pub(super) fn answered(&self, since: Instant, ticks: usize) -> Vec<u64> {
         let first = self.shared.tick(since);
         let last = (first + ticks).min(TICKS);
@@ -100,19 +102,19 @@ impl Agents {
             .collect()
     }
 
-    /// Nodes whose last beat was answered before `since`.
+    /// Returns the number of nodes without an acknowledged heartbeat since `since`.
     pub(super) fn silent_since(&self, since: Instant) -> usize {
         let since_ms = self.shared.ms(since);
         let is_silent = |at: &&AtomicU64| at.load(Ordering::Relaxed) < since_ms;
         self.shared.last_ms.iter().filter(is_silent).count()
     }
 
-    /// Beats that failed so far.
+    /// Returns the number of failed heartbeats.
     pub(super) fn failed(&self) -> u64 {
         self.shared.failed.load(Ordering::Relaxed)
     }
 
-    /// Beats that were answered with `not_found`.
+    /// Returns the number of heartbeats rejected with `not_found`.
     pub(super) fn forgotten(&self) -> u64 {
         self.shared.forgotten.load(Ordering::Relaxed)
     }
@@ -127,9 +129,9 @@ impl Drop for Agents {
 }
 
 impl Shared {
-    async fn beat(&self, client: &Client, number: usize) {
+    async fn send_heartbeats(&self, client: &Client, number: usize) {
         let mut interval = self.interval;
-        // They started over an interval, not together.
+        // A random offset spreads the agents' heartbeats over the interval.
         let phase = interval.mul_f64(rand::random_range(0.0..=1.0));
         let mut due = self.host.clock.now() + phase;
         loop {
@@ -139,9 +141,9 @@ impl Shared {
             match client.call::<Heartbeat>(heartbeat(number), &options).await {
                 Ok(answer) => {
                     self.note(number);
-                    let told = answer.message.next_interval_ms;
-                    if told > 0 {
-                        interval = Duration::from_millis(u64::from(told));
+                    let next_ms = answer.message.next_interval_ms;
+                    if next_ms > 0 {
+                        interval = Duration::from_millis(u64::from(next_ms));
                     }
                 }
                 Err(error) => {
@@ -153,7 +155,7 @@ impl Shared {
                 }
             }
             let now = self.host.clock.now();
-            due = (due.min(now) + after_beat(interval, failed, rand::random())).max(now);
+            due = (due.min(now) + next_heartbeat_delay(interval, failed, rand::random())).max(now);
         }
     }
 
@@ -198,7 +200,11 @@ async fn register(client: &Client, number: usize) -> Result<(), ChaosError> {
         true => Ok(()),
         false => Err(ChaosError::Tool {
             program: "the group".to_owned(),
-            problem: format!("{} is refused: {}", node_id(number), answer.message.message),
+            problem: format!(
+                "registration of {} was rejected: {}",
+                node_id(number),
+                answer.message.message
+            ),
         }),
     }
 }

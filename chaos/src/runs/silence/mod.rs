@@ -1,9 +1,9 @@
-//! All nodes of a large fleet fall silent at once, and beat again.
+//! Disconnects all nodes of a large fleet simultaneously, then reconnects them.
 //!
-//! | file | holds |
+//! | file | purpose |
 //! |---|---|
-//! | `agents` | what beats: the agent's loop over the agent's client |
-//! | `network` | the agents' network, which is cut |
+//! | `agents` | simulated agents that use the real heartbeat schedule and client |
+//! | `network` | the agents' network, which can be cut |
 
 mod agents;
 mod network;
@@ -28,70 +28,72 @@ use crate::{
     wait::until,
 };
 
-/// How long anything may take before the run gives up.
+/// Timeout for each wait in the run.
 const LIMIT: Duration = Duration::from_secs(120);
-/// All nodes beat again within so many intervals.
+/// Target number of heartbeat intervals within which all nodes must reconnect.
 const INTERVALS: u32 = 2;
-/// The busiest second of the return has at most so many times the usual beats.
-const MOST_RUSH: f64 = 2.0;
-/// What a second is in ticks.
-const TICKS_A_SECOND: usize = 10;
+/// Target for the peak heartbeat rate after reconnection, as a multiple of the steady rate.
+const MAX_PEAK_RATIO: f64 = 2.0;
+/// Number of measurement ticks per second.
+const TICKS_PER_SECOND: usize = 10;
 const STEPS: usize = 4;
 
-/// `navarch-chaos silence`
+/// Options for `navarch-chaos silence`.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct SilenceOptions {
-    /// Nodes of 8 GPUs
+    /// Number of nodes, each with 8 GPUs
     #[arg(long, default_value_t = 130_000)]
     pub nodes: usize,
-    /// Between two beats of a node
+    /// Heartbeat interval of each node
     #[arg(long, default_value = "10s", value_parser = parse_duration)]
     pub interval: Duration,
-    /// How long no agent reaches any replica
+    /// How long all agents are disconnected
     #[arg(long, default_value = "10m", value_parser = parse_duration)]
     pub cut: Duration,
-    /// Agents that share a connection; a real one has its own, which takes an open file here and at the replica
+    /// Number of agents per connection; real agents use one each, which needs a file descriptor on
+    /// both sides
     #[arg(long, default_value = "200")]
     pub agents_per_connection: NonZeroUsize,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos silence`.
 #[derive(Clone, Debug, Serialize)]
 pub struct SilenceReport {
-    /// Nodes that fell silent.
+    /// The number of disconnected nodes.
     pub nodes: usize,
-    /// For how long, seconds.
+    /// The duration of the partition, in seconds.
     pub cut_s: f64,
-    /// Beats answered a second before.
+    /// Acknowledged heartbeats per second before the partition.
     pub steady_per_s: f64,
-    /// From the cut until the breaker was seen open, seconds; none: it never was.
+    /// The seconds from the start of the partition until the breaker was seen open, or `None` if it
+    /// never opened.
     pub breaker_after_s: Option<f64>,
-    /// Nodes declared lost in the whole run.
+    /// The number of nodes declared lost during the run.
     pub lost: usize,
-    /// Machines ordered in place of others in the whole run.
+    /// The number of replacements requested during the run.
     pub replacements: usize,
-    /// Beats that failed, which those of the cut must.
+    /// The number of failed heartbeats, which must be nonzero if the partition worked.
     pub failed: u64,
-    /// Beats that were answered with `not_found`.
+    /// The number of heartbeats rejected with `not_found`.
     pub forgotten: u64,
-    /// The leader's memory before the cut and after the return, MiB.
+    /// The leader's memory before the partition and after reconnection, in MiB.
     pub leader_mib: (u64, u64),
-    /// From the end of the cut until the last node's beat was answered, seconds.
+    /// The seconds from the end of the partition until every node had an acknowledged heartbeat.
     pub all_back_s: f64,
-    /// Beats answered in the busiest second of the return.
+    /// The highest number of heartbeats acknowledged in one second after reconnection.
     pub peak_per_s: u64,
-    /// Connections that agents opened before the cut and after it.
+    /// The numbers of connections that agents opened before and after the partition.
     pub connections: (u64, u64),
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Has a large fleet beat, cuts all of it off, and lets it come back; measures whom that costs, and what the return
-/// looks like.
+/// Disconnects and reconnects a large fleet, and measures lost nodes, reconnection time and peak
+/// load.
 ///
 /// # Errors
 ///
-/// If the run cannot be carried out, or not all nodes come back.
+/// Fails if the run cannot be completed or some nodes never reconnect.
 pub async fn silence(
     host: &Host,
     group: GroupOptions,
@@ -103,28 +105,28 @@ pub async fn silence(
     let network = Arc::new(AgentNetwork::default());
     let agents_host = Host { network: network.clone(), ..host.clone() };
     let agents = Agents::start(&agents_host, &group.addresses(), options).await?;
-    progress::say(1, STEPS, "registered");
+    progress::print_progress(1, STEPS, "registered");
     let began = host.clock.now() + options.interval;
     host.clock.sleep_until(began + options.interval * 2).await;
     let steady = agents.answered(began, ticks(options.interval * 2));
     let leader = group.leader(LIMIT).await?;
     let before = group.resident_bytes(leader)?;
-    progress::say(2, STEPS, "beating");
+    progress::print_progress(2, STEPS, "sending heartbeats");
 
     let cut_at = host.clock.now();
     let connections = network.opened();
     network.cut();
     let breaker = watch_breaker(host, &client, cut_at, cut_at + options.cut).await?;
-    progress::say(3, STEPS, "silent");
+    progress::print_progress(3, STEPS, "silent");
     let healed = host.clock.now();
     network.heal();
     wait_for_return(host, (&agents, &network), healed, options).await?;
     let all_back = host.clock.now().since(healed);
-    // A node that is late is a node that is lost in the next look.
+    // This delay lets the next loss check run, in case it would declare a late node lost.
     host.clock.sleep(options.interval * 3).await;
-    progress::say(4, STEPS, "back");
+    progress::print_progress(4, STEPS, "back");
     let rush = agents.answered(healed, ticks(options.interval * 3));
-    let (lost, replacements) = journalled(&client).await?;
+    let (lost, replacements) = count_losses(&client).await?;
     let after = group.resident_bytes(group.leader(LIMIT).await?)?;
     let mut report = SilenceReport {
         nodes: options.nodes,
@@ -141,11 +143,11 @@ pub async fn silence(
         connections: (connections, network.opened() - connections),
         violations: Vec::new(),
     };
-    report.violations = report.complaints(options.interval);
+    report.violations = report.problems(options.interval);
     Ok(report)
 }
 
-/// Waits until each node was heard after `healed`.
+/// Waits until every node has had a heartbeat acknowledged after `healed`.
 async fn wait_for_return(
     host: &Host,
     (agents, network): (&Agents, &AgentNetwork),
@@ -153,11 +155,13 @@ async fn wait_for_return(
     options: SilenceOptions,
 ) -> Result<(), ChaosError> {
     let before = network.opened();
-    until(host, "the return of all nodes", LIMIT + options.interval * 4, || async {
+    until(host, "reconnection of all nodes", LIMIT + options.interval * 4, || async {
         let (nodes, opened) = (options.nodes, network.opened() - before);
         match agents.silent_since(healed) {
             0 => Ok(()),
-            silent => Err(format!("{silent} of {nodes} are silent, after {opened} connections")),
+            silent => Err(format!(
+                "{silent} of {nodes} nodes have not reconnected after {opened} new connections"
+            )),
         }
     })
     .await
@@ -171,7 +175,7 @@ fn prepared(group: GroupOptions, options: SilenceOptions) -> GroupOptions {
     GroupOptions { fleet: FleetFile { server, sections: String::new() }, ..group }
 }
 
-/// Waits until `end`; how long after `since` a breaker was first seen open.
+/// Polls until `end`, and returns how long after `since` a breaker was first seen open.
 async fn watch_breaker(
     host: &Host,
     client: &Client,
@@ -195,8 +199,8 @@ async fn is_stopped(client: &Client) -> Result<bool, ChaosError> {
     Ok(status.open_breakers.iter().any(|breaker| breaker.open && breaker.scope == "fleet"))
 }
 
-/// Nodes declared lost, and machines ordered in place of others, as the journal has it.
-async fn journalled(client: &Client) -> Result<(usize, usize), ChaosError> {
+/// Returns the numbers of lost nodes and requested replacements in the event log.
+async fn count_losses(client: &Client) -> Result<(usize, usize), ChaosError> {
     let events = journal(client, 0).await?;
     let lost = events.iter().filter(|event| event.kind == "node-lost").count();
     let replacements = events.iter().filter(|event| {
@@ -212,12 +216,12 @@ fn ticks(duration: Duration) -> usize {
 
 fn rate(ticks: &[u64]) -> f64 {
     let total: u64 = ticks.iter().sum();
-    let seconds = ticks.len() as f64 / TICKS_A_SECOND as f64;
+    let seconds = ticks.len() as f64 / TICKS_PER_SECOND as f64;
     if seconds > 0.0 { total as f64 / seconds } else { 0.0 }
 }
 
 fn busiest_second(ticks: &[u64]) -> u64 {
-    ticks.windows(TICKS_A_SECOND).map(|second| second.iter().sum()).max().unwrap_or(0)
+    ticks.windows(TICKS_PER_SECOND).map(|second| second.iter().sum()).max().unwrap_or(0)
 }
 
 fn seconds(duration: Duration) -> f64 {
@@ -229,30 +233,39 @@ impl SilenceReport {
         self.peak_per_s as f64 / self.steady_per_s.max(1.0)
     }
 
-    fn complaints(&self, interval: Duration) -> Vec<String> {
-        let mut complaints = Vec::new();
-        let mut expect = |holds: bool, complaint: String| {
+    fn problems(&self, interval: Duration) -> Vec<String> {
+        let mut problems = Vec::new();
+        let mut expect = |holds: bool, problem: String| {
             if !holds {
-                complaints.push(complaint);
+                problems.push(problem);
             }
         };
         expect(self.lost == 0, format!("{} nodes were declared lost", self.lost));
         let replaced = self.replacements;
-        expect(replaced == 0, format!("{replaced} machines were replaced"));
-        expect(self.forgotten == 0, format!("{} beats met `not_found`", self.forgotten));
-        // Without a failed beat nobody was cut off, and the rest shows nothing.
-        expect(self.failed > 0, "no beat failed: nobody was cut off".to_owned());
+        expect(replaced == 0, format!("{replaced} instances were replaced"));
+        expect(
+            self.forgotten == 0,
+            format!("{} heartbeats failed with `not_found`", self.forgotten),
+        );
+        // If no heartbeat failed, the partition had no effect and the other results prove nothing.
+        expect(self.failed > 0, "no heartbeat failed, so the partition had no effect".to_owned());
         expect(self.breaker_after_s.is_some(), "the breaker never opened".to_owned());
         let most_s = seconds(interval * INTERVALS);
         expect(
             self.all_back_s <= most_s,
-            format!("all were back after {:.1} s, {most_s} s are claimed", self.all_back_s),
+            format!(
+                "all nodes reconnected after {:.1} s; the target is {most_s} s",
+                self.all_back_s
+            ),
         );
         expect(
-            self.rush() <= MOST_RUSH,
-            format!("{:.1} times the usual beats, {MOST_RUSH} are claimed", self.rush()),
+            self.rush() <= MAX_PEAK_RATIO,
+            format!(
+                "peak heartbeat rate was {:.1} times the steady rate; the target is {MAX_PEAK_RATIO}",
+                self.rush()
+            ),
         );
-        complaints
+        problems
     }
 }
 
@@ -263,18 +276,18 @@ impl Report for SilenceReport {
         let (opened, reopened) = self.connections;
         let breaker = self.breaker_after_s.map(|after_s| format!("{after_s:.1} s"));
         vec![
-            row("nodes silent", format!("{} for {} s", self.nodes, self.cut_s)),
+            row("nodes disconnected", format!("{} for {} s", self.nodes, self.cut_s)),
             row("breaker open after", breaker.unwrap_or_else(|| "never".to_owned())),
-            row("beats failed", self.failed.to_string()),
+            row("heartbeats failed", self.failed.to_string()),
             row("declared lost", self.lost.to_string()),
             row("replacements", self.replacements.to_string()),
             row("leader's memory", format!("{before} MiB before, {after} MiB after")),
             row("connections opened", format!("{opened} before, {reopened} after")),
-            row("all beat again after", format!("{:.1} s", self.all_back_s)),
-            row("beats before", format!("{:.0}/s", self.steady_per_s)),
+            row("all reconnected after", format!("{:.1} s", self.all_back_s)),
+            row("steady heartbeat rate", format!("{:.0}/s", self.steady_per_s)),
             row(
-                "busiest second of the return",
-                format!("{} beats, {:.2} times", self.peak_per_s, self.rush()),
+                "peak second after reconnecting",
+                format!("{} heartbeats, {:.2} times the steady rate", self.peak_per_s, self.rush()),
             ),
         ]
     }
@@ -288,9 +301,8 @@ impl Report for SilenceReport {
 mod tests {
     use super::*;
 
-    /// Without it a rush that is over within a second would be averaged away.
     #[test]
-    fn the_busiest_second_is_any_ten_ticks() {
+    fn peak_rate_uses_sliding_one_second_window() {
         let mut ticks = vec![1; 40];
         ticks[15..25].fill(7);
         assert_eq!(busiest_second(&ticks), 70);
@@ -298,9 +310,8 @@ mod tests {
         assert!((rate(&[3; 20]) - 30.0).abs() < 1e-9);
     }
 
-    /// Without it the run would print figures over the claim and call them good.
     #[test]
-    fn figures_over_the_claim_are_told() {
+    fn each_missed_reconnection_target_is_reported() {
         let good = SilenceReport {
             nodes: 1,
             cut_s: 1.0,
@@ -317,7 +328,7 @@ mod tests {
             violations: Vec::new(),
         };
         let interval = Duration::from_secs(10);
-        assert!(good.complaints(interval).is_empty());
+        assert!(good.problems(interval).is_empty());
         let bad = SilenceReport {
             lost: 1,
             replacements: 1,
@@ -327,6 +338,6 @@ mod tests {
             peak_per_s: 201,
             ..good
         };
-        assert_eq!(bad.complaints(interval).len(), 6);
+        assert_eq!(bad.problems(interval).len(), 6);
     }
 }

@@ -17,16 +17,18 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
 use crate::error::ChaosError;
 
-/// Each connection takes an open file, and the usual soft limit is 1,024.
+/// Raises the open file limit to its maximum, because each connection needs a descriptor and the
+/// usual soft limit is 1,024.
 pub(super) fn raise_open_files() -> Result<(), ChaosError> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    raised.map_err(io::Error::from).map_err(ChaosError::system("raise the limit of open files"))
+    raised.map_err(io::Error::from).map_err(ChaosError::system("raise the open file limit"))
 }
 
-/// The agents' network. While it is cut, open connections end and new ones fail.
+/// The agents' network. While it is cut, open connections are reset and new ones fail.
 ///
-/// Agents connect straight to the replicas. A proxy on the agents' thread accepts too slowly when all of them return.
+/// Agents connect directly to the replicas, because a proxy on the agents' thread accepts too
+/// slowly when all of them reconnect.
 #[derive(Debug, Default)]
 pub(super) struct AgentNetwork {
     cut: Mutex<CancellationToken>,
@@ -42,7 +44,7 @@ impl AgentNetwork {
         *self.token() = CancellationToken::new();
     }
 
-    /// Connections opened so far.
+    /// Returns the number of connections opened so far.
     pub(super) fn opened(&self) -> u64 {
         self.opened.load(Ordering::Relaxed)
     }
@@ -73,7 +75,7 @@ impl Network for AgentNetwork {
     }
 }
 
-/// Fails at the cut, so that its client closes the connection.
+/// A reader that fails when the network is cut, which makes the client close the connection.
 struct UntilCut {
     reader: ReadHalf<Stream>,
     cut: Pin<Box<WaitForCancellationFutureOwned>>,

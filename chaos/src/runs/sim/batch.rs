@@ -3,7 +3,7 @@ use futures::{StreamExt as _, stream};
 use super::{
     SimOptions, SimReport,
     child::{play, processors},
-    seeds::{asked, known},
+    seeds::{known, requested},
     shrink::shrink,
     tally::Tally,
 };
@@ -15,20 +15,21 @@ use crate::{
     sim::{Entropy, SeedOptions, SeedOutcome},
 };
 
-/// Seeds of which the fewest faults are looked for.
+/// Maximum number of failed seeds to shrink.
 const SHRUNK_AT_MOST: usize = 5;
-/// How often progress is told: every so many seeds.
-const TELL_EVERY: usize = 20;
+/// Number of seeds between progress messages.
+const PROGRESS_EVERY: usize = 20;
 
-/// Runs many seeds, and some of them twice.
+/// Runs a batch of seeds, repeating some to verify determinism.
 ///
 /// # Errors
 ///
-/// If the runs cannot be made. One that comes to no end is no error but a seed that failed.
+/// Fails if the simulations cannot be started. A seed that hangs counts as a failed seed, not an
+/// error.
 pub async fn sim(host: &Host, options: SimOptions) -> Result<SimReport, ChaosError> {
     let entropy = Entropy::compile().await?;
     let (begun, started_unix_ms) = (host.clock.now(), host.clock.wall_ms());
-    let seeds: Vec<u64> = known(&options).into_iter().chain(asked(&options)).collect();
+    let seeds: Vec<u64> = known(&options).into_iter().chain(requested(&options)).collect();
     let jobs = options.jobs.unwrap_or_else(processors);
     let mut tally = Tally::default();
     let runs = seeds.iter().map(|&seed| {
@@ -40,8 +41,12 @@ pub async fn sim(host: &Host, options: SimOptions) -> Result<SimReport, ChaosErr
     while let Some((seed, outcome)) = runs.next().await {
         done += 1;
         tally.add(seed, outcome);
-        if done % TELL_EVERY == 0 || done == seeds.len() {
-            progress::say(done, seeds.len(), &format!("{} failed", tally.failed().count()));
+        if done % PROGRESS_EVERY == 0 || done == seeds.len() {
+            progress::print_progress(
+                done,
+                seeds.len(),
+                &format!("{} failed", tally.failed().count()),
+            );
         }
     }
     drop(runs);
@@ -60,7 +65,7 @@ fn chosen(seed: u64) -> SeedOptions {
     SeedOptions { seed, ..SeedOptions::default() }
 }
 
-/// Runs the first few seeds again.
+/// Runs the first `count` seeds again and compares their traces.
 async fn repeat(
     host: &Host,
     entropy: &Entropy,
@@ -76,7 +81,7 @@ async fn repeat(
     Ok(())
 }
 
-/// Each failed seed with the line that replays it.
+/// Returns each failed seed with its replay command.
 async fn explain(
     host: &Host,
     entropy: &Entropy,

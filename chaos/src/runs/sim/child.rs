@@ -13,54 +13,54 @@ use crate::{
     sim::{Entropy, SeedOptions, SeedOutcome, run_seed},
 };
 
-/// Seconds of processor time after which a run hangs. On a clock it may take longer: a machine that is busy, or sleeps, has not
-/// found a bug.
+/// CPU time limit for one seed, in seconds. Hangs are detected by CPU time so that a busy or
+/// suspended machine does not cause false failures.
 const LIMIT_S: u64 = 300;
-/// How long a run may take in all: one that waits for itself needs no processor.
-const PATIENCE: Duration = Duration::from_secs(3_600);
-/// A run's futures lie deep within one another.
+/// Wall-clock time limit for one seed, which catches deadlocks that use no CPU.
+const WALL_CLOCK_LIMIT: Duration = Duration::from_secs(3_600);
+/// Stack size of the simulation thread, whose futures are deeply nested.
 const STACK_BYTES: usize = 64 << 20;
-/// Tells a child that it is one: print the outcome as JSON, and nothing else.
+/// Environment variable that marks a child process, which prints only its outcome as JSON.
 const CHILD: &str = "NAVARCH_SIM_CHILD";
 
-/// Whether this process is one whose chance comes from a seed, started by [`play`] or [`replay`].
+/// Returns whether this process is a seeded child started by [`play`] or [`replay`].
 fn is_child() -> bool {
     env::var_os(CHILD).is_some()
 }
 
-/// If this process was started for one run, makes it: its outcome.
+/// Runs the seed in this process if it is a simulation child. Returns `None` otherwise.
 ///
 /// # Errors
 ///
-/// As [`run_seed`].
+/// Returns the errors of [`run_seed`].
 pub fn play_here(options: &SeedOptions) -> Result<Option<SeedOutcome>, ChaosError> {
     if !is_child() {
         return Ok(None);
     }
-    let options = SeedOptions { tells: tells(), ..options.clone() };
+    let options = SeedOptions { verbose: verbose(), ..options.clone() };
     let limit = Rlimit { current: Some(LIMIT_S), maximum: Some(LIMIT_S + 1) };
     setrlimit(Resource::Cpu, limit)
-        .map_err(|error| ChaosError::system("limit a simulation")(error.into()))?;
+        .map_err(|error| ChaosError::system("set the simulation's CPU limit")(error.into()))?;
     let run = with_deep_stack("simulation", STACK_BYTES, || run_seed(&options));
     run.map_err(ChaosError::system("run a simulation"))?.map(Some)
 }
 
-/// Makes one run in a process of its own, which tells on standard error what happens.
+/// Runs one seed in a child process that logs its progress to stderr.
 ///
 /// # Errors
 ///
-/// If it cannot be made, or comes to no end.
+/// Fails if the child cannot be started or does not finish.
 pub async fn replay(host: &Host, options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
     play(host, &Entropy::compile().await?, options).await
 }
 
-/// Makes one run in a process of its own.
+/// Runs one seed in a child process.
 pub(super) async fn play(
     host: &Host,
     entropy: &Entropy,
     options: &SeedOptions,
 ) -> Result<SeedOutcome, ChaosError> {
-    let program = env::current_exe().map_err(ChaosError::system("find this program"))?;
+    let program = env::current_exe().map_err(ChaosError::system("find the current executable"))?;
     let mut command = std::process::Command::new(program);
     entropy.seed(&mut command, options.seed);
     command.args(["sim", "--output", "json", "--seed", &options.seed.to_string()]);
@@ -73,21 +73,21 @@ pub(super) async fn play(
     if let Some(bug) = options.bug {
         command.env(VARIABLE, bug.name());
     }
-    // Tokens of the caller's would close the group to its clients.
+    // Tokens inherited from the user would make the simulated group reject its clients.
     command.env_remove("NAVARCH_AUTH_TOKEN").env_remove("NAVARCH_AGENT_TOKEN");
-    command.env(CHILD, if options.tells { "tells" } else { "silent" });
-    let stderr = if options.tells { Stdio::inherit() } else { Stdio::piped() };
+    command.env(CHILD, if options.verbose { "verbose" } else { "silent" });
+    let stderr = if options.verbose { Stdio::inherit() } else { Stdio::piped() };
     let mut command = Command::from(command);
     let child =
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr).kill_on_drop(true);
     let child = child.spawn().map_err(ChaosError::system("start a simulation"))?;
     let tool =
         |problem: String| ChaosError::Tool { program: format!("seed {}", options.seed), problem };
-    let ended = host.clock.timeout(PATIENCE, child.wait_with_output()).await;
-    let output = ended.map_err(|_| tool(format!("it came to no end within {PATIENCE:?}")))?;
+    let ended = host.clock.timeout(WALL_CLOCK_LIMIT, child.wait_with_output()).await;
+    let output = ended.map_err(|_| tool(format!("did not finish within {WALL_CLOCK_LIMIT:?}")))?;
     let output = output.map_err(ChaosError::system("wait for a simulation"))?;
     if output.status.signal() == Some(Signal::XCPU.as_raw()) {
-        return Err(tool(format!("it came to no end within {LIMIT_S} s of processor time")));
+        return Err(tool(format!("did not finish within {LIMIT_S} s of CPU time")));
     }
     serde_json::from_slice(&output.stdout).map_err(|error| {
         let stderr = String::from_utf8_lossy(&output.stderr);
@@ -97,12 +97,12 @@ pub(super) async fn play(
     })
 }
 
-/// How many runs at once keep the machine busy.
+/// Returns the number of available CPUs.
 pub(super) fn processors() -> usize {
     thread::available_parallelism().map_or(1, NonZero::get)
 }
 
-/// Whether a child is to tell what happens.
-fn tells() -> bool {
-    env::var(CHILD).is_ok_and(|value| value == "tells")
+/// Returns whether this child process should log its progress.
+fn verbose() -> bool {
+    env::var(CHILD).is_ok_and(|value| value == "verbose")
 }

@@ -9,12 +9,12 @@ use crate::{
     sim::{Entropy, SeedOptions},
 };
 
-/// Runs one seed after the other, `most` at most, with a planted bug, until one breaks an invariant of `found_by`: what that
-/// seed's invariants came to, or nothing.
+/// Runs up to `most` seeds with a planted bug until one violates an invariant in `found_by`.
+/// Returns that seed's violated invariants, or an empty list.
 ///
 /// # Errors
 ///
-/// If this build can have no bugs, or a run cannot be made.
+/// Fails if this build has no planted bugs or a simulation cannot be run.
 pub(in crate::runs) async fn hunt(
     host: &Host,
     bug: Bug,
@@ -22,7 +22,7 @@ pub(in crate::runs) async fn hunt(
     most: u64,
 ) -> Result<Vec<InvariantRecord>, ChaosError> {
     if !POSSIBLE {
-        let problem = "this program can have no bugs; build it with `--features planted-bugs`";
+        let problem = "this binary has no planted bugs; build it with `--features planted-bugs`";
         return Err(ChaosError::Tool {
             program: "simulation".to_owned(),
             problem: problem.to_owned(),

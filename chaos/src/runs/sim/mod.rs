@@ -1,14 +1,14 @@
-//! `navarch-chaos sim`: many simulated runs, each in a process of its own so that it repeats itself.
+//! `navarch-chaos sim`: runs many simulation seeds, each in a separate process for determinism.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
 //! | `options` | [`SimOptions`] |
-//! | `child` | one seed in a process of its own |
-//! | `batch` | [`sim`](fn@sim): all of them, some twice, failed ones with fewer faults |
-//! | `seeds` | which seeds, and how fast |
-//! | `tally` | what they came to, all together |
-//! | `hunt` | [`hunt`](fn@hunt): seeds with a planted bug, until it is found |
-//! | `shrink` | the fewest faults with which a seed still fails |
+//! | `child` | runs one seed in a child process |
+//! | `batch` | [`sim`](fn@sim): runs all seeds, repeats some, and shrinks failures |
+//! | `seeds` | seed selection and simulation rate |
+//! | `tally` | aggregates the results |
+//! | `hunt` | [`hunt`](fn@hunt): runs seeds with a planted bug until it is detected |
+//! | `shrink` | finds a minimal set of faults with which a seed still fails |
 
 mod batch;
 mod child;

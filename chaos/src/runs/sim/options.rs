@@ -1,32 +1,32 @@
 use std::path::PathBuf;
 
-use crate::sim::Kept;
+use crate::sim::FaultFilter;
 
-/// `navarch-chaos sim`
+/// Options for `navarch-chaos sim`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct SimOptions {
-    /// Seeds to run
+    /// Number of seeds to run
     #[arg(long, default_value_t = 200)]
     pub seeds: u64,
-    /// The first of them
+    /// First seed of the batch
     #[arg(long, default_value_t = 0)]
     pub first: u64,
-    /// Run this seed alone, and tell what happens
+    /// Run only this seed, with verbose output
     #[arg(long, conflicts_with_all = ["seeds", "first"])]
     pub seed: Option<u64>,
-    /// With --seed: only these faults of its plan, by number from 0, as `0,2`; or `none`
+    /// With --seed: inject only these faults of its plan, numbered from 0, such as `0,2`; or `none`
     #[arg(long, value_name = "NUMBERS", requires = "seed")]
-    pub only: Option<Kept>,
-    /// With --seed: write everything that happens, a line each
+    pub only: Option<FaultFilter>,
+    /// With --seed: write the full trace to this file, one event per line
     #[arg(long, value_name = "FILE", requires = "seed")]
     pub trace: Option<PathBuf>,
-    /// Seeds to run twice: both must leave the same trace
+    /// Number of seeds to run twice to verify that their traces match
     #[arg(long, default_value_t = 3)]
     pub repeat: u64,
-    /// Seeds at once [default: as many as there are processors]
+    /// Number of seeds to run in parallel [default: the number of CPUs]
     #[arg(long)]
     pub jobs: Option<usize>,
-    /// Where to leave a record for `navarch-chaos report`
+    /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
 }

@@ -2,20 +2,20 @@ use super::child::play;
 use crate::{
     error::ChaosError,
     host::Host,
-    sim::{Entropy, Kept, SeedOptions, SeedOutcome},
+    sim::{Entropy, FaultFilter, SeedOptions, SeedOutcome},
 };
 
-/// Leaves out one fault after the other for as long as the run still fails.
+/// Removes faults one at a time, keeping each removal after which the seed still fails.
 ///
 /// # Errors
 ///
-/// If a run cannot be made.
+/// Fails if a simulation cannot be run.
 pub(super) async fn shrink(
     host: &Host,
     entropy: &Entropy,
     failed: &SeedOutcome,
-) -> Result<Kept, ChaosError> {
-    let mut kept = Kept::first(failed.faults.len());
+) -> Result<FaultFilter, ChaosError> {
+    let mut kept = FaultFilter::first(failed.faults.len());
     for number in (0..failed.faults.len()).rev() {
         let fewer = kept.without(number);
         let options =
@@ -27,7 +27,7 @@ pub(super) async fn shrink(
     Ok(kept)
 }
 
-/// A run that comes to no outcome fails as well.
+/// Returns whether a run failed. A run that produced no outcome counts as failed.
 fn fails(played: Result<SeedOutcome, ChaosError>) -> bool {
     played.map_or(true, |outcome| !outcome.violations.is_empty())
 }

@@ -16,14 +16,14 @@ use crate::{
     sim::{FaultKind, SeedOutcome},
 };
 
-/// Seeds from which on a batch must have met every fault.
+/// Minimum batch size at which every kind of fault must have been injected.
 const ENOUGH_FOR_COVERAGE: usize = 100;
 
-/// What the seeds of a batch came to.
+/// The accumulated results of a batch of seeds.
 #[derive(Default)]
 pub(super) struct Tally {
     outcomes: BTreeMap<u64, SeedOutcome>,
-    /// Runs that came to no outcome, and why.
+    /// The seeds that produced no outcome, with their errors.
     lost: BTreeMap<u64, Vec<String>>,
     repeated: BTreeMap<u64, String>,
     differing: Vec<String>,
@@ -37,12 +37,12 @@ impl Tally {
         }
     }
 
-    /// Holds two runs of a seed against each other.
+    /// Compares the traces of two runs of the same seed.
     pub(super) fn compare(&mut self, one: &SeedOutcome, other: &SeedOutcome) {
         self.repeated.insert(one.seed, one.trace.0.clone());
         if one.trace != other.trace {
             self.differing.push(format!(
-                "seed {} does not repeat itself: trace {} of {} events, then {} of {}",
+                "seed {} is not deterministic: trace {} with {} events, then {} with {}",
                 one.seed, one.trace.0, one.trace.1, other.trace.0, other.trace.1
             ));
         }
@@ -52,7 +52,7 @@ impl Tally {
         self.outcomes.values()
     }
 
-    /// Seeds that failed, why, and their outcome if there is one.
+    /// Returns each failed seed with its violations and, if available, its outcome.
     pub(super) fn failed(&self) -> impl Iterator<Item = (u64, &[String], Option<&SeedOutcome>)> {
         let wrong = self.outcomes.values().filter(|outcome| !outcome.violations.is_empty());
         let wrong = wrong.map(|outcome| (outcome.seed, &*outcome.violations, Some(outcome)));
@@ -64,7 +64,7 @@ impl Tally {
         self.outcomes.values().flat_map(|outcome| &outcome.faults)
     }
 
-    /// How often each fault was injected and skipped; every kind is there.
+    /// Returns the injected and skipped counts for every kind of fault.
     fn coverage(&self) -> BTreeMap<String, (u64, u64)> {
         let mut coverage: BTreeMap<_, _> =
             FaultKind::ALL.iter().map(|kind| (kind.name(), (0, 0))).collect();
@@ -78,7 +78,8 @@ impl Tally {
         coverage
     }
 
-    /// Each invariant over all seeds: violated if it ever was, held if it ever could have been broken.
+    /// Aggregates each invariant across seeds: violated if any seed violated it, otherwise held if
+    /// any seed checked it.
     fn invariants(&self) -> Vec<InvariantRecord> {
         let mut all: BTreeMap<String, InvariantRecord> = BTreeMap::new();
         let mut held: BTreeMap<String, u64> = BTreeMap::new();
@@ -112,12 +113,12 @@ fn worst(one: Verdict, other: Verdict) -> Verdict {
     }
 }
 
-/// What a batch of seeds came to.
+/// The results of `navarch-chaos sim`.
 #[derive(Clone, Debug, Serialize)]
 pub struct SimReport {
-    /// All of it, as it is left for the report.
+    /// The run record for the report.
     pub record: RunRecord,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
     #[serde(skip)]
     coverage: BTreeMap<String, (u64, u64)>,
@@ -149,7 +150,7 @@ impl SimReport {
         violations.extend(tally.differing.iter().cloned());
         if tally.outcomes.len() >= ENOUGH_FOR_COVERAGE {
             let missed = coverage.iter().filter(|(_, (injected, _))| *injected == 0);
-            violations.extend(missed.map(|(fault, _)| format!("no seed met {fault}")));
+            violations.extend(missed.map(|(fault, _)| format!("no seed injected {fault}")));
         }
         let injected = coverage.iter().map(|(fault, (injected, _))| (fault.clone(), *injected));
         let seeds = SeedsRecord {
@@ -192,7 +193,7 @@ impl Report for SimReport {
             row("seeds", format!("{} run, {} failed", seeds.count(), seeds.failed.len())),
             row(
                 "pace",
-                format!("{:.1} seeds a minute and processor", seeds.seeds_per_minute_and_core),
+                format!("{:.1} seeds per minute per core", seeds.seeds_per_minute_and_core),
             ),
             row("simulated", format!("{:.1} hours", simulated.as_secs_f64() / 3_600.0)),
             row("calls", format!("{writes} writes, {reads} reads")),

@@ -8,68 +8,71 @@ use navarch_proto::api;
 use rand::{RngExt as _, seq::IndexedRandom as _};
 use tokio_util::sync::CancellationToken;
 
-use super::{planted::PLANTED, shop::Shop};
+use super::{foreign_machines::ForeignMachines, planted::PLANTED};
 use crate::{host::Host, proc::http};
 
-/// Limit of one call: the group may be without a leader.
+/// Timeout for each API call. It is short because the group may have no leader.
 const LIMIT: Duration = Duration::from_secs(5);
-/// Longest pause between two actions, milliseconds.
+/// Maximum random delay between actions, in milliseconds.
 const LONGEST_PAUSE_MS: u64 = 1_000;
-/// After this long a silenced agent is switched on again, where it is: its node may be lost by then, or not.
+/// How long a temporary fault lasts. It is close to the heartbeat timeout, so a silenced node may
+/// or may not be declared lost.
 const SILENCE: Duration = Duration::from_millis(2_500);
 
-/// Gives controllers no rest: pools are scaled, agents and machines die, nodes fall ill and are cleared.
+/// Generates work for the controllers by scaling pools, killing agents and instances, and reporting
+/// nodes as unhealthy.
 pub(super) struct Churn {
     pub(super) host: Host,
     pub(super) client: Client,
     /// The fake cloud's `host:port`.
     pub(super) cloud: String,
-    pub(super) shop: Shop,
-    /// The tag of the group's machines.
+    pub(super) shop: ForeignMachines,
+    /// The cluster ID, which tags the group's instances.
     pub(super) cluster_id: String,
-    /// The pause after each action, beside a random one. A cloud that sells slowly would otherwise have no machine running.
+    /// A fixed extra delay after each action, so that a cloud with a low launch rate can keep some
+    /// instances running.
     pub(super) pause: Duration,
 }
 
-/// What may be done.
+/// A change that the churn generator makes to the fleet.
 #[derive(Clone, Copy, Debug)]
 enum Action {
-    ScaleByHand,
-    ScaleBelowTheStrategy,
+    ScaleManually,
+    ScaleBelowAutoscaler,
     Silence,
-    SilenceForAWhile,
-    TakeAway,
-    FallIll,
-    FallIllAndBeCleared,
+    SilenceTemporarily,
+    DeleteInstance,
+    ReportUnhealthy,
+    ReportUnhealthyThenUncordon,
     FailAGpu,
     Plant,
 }
 
 const ACTIONS: [Action; 9] = [
-    Action::ScaleByHand,
-    Action::ScaleBelowTheStrategy,
+    Action::ScaleManually,
+    Action::ScaleBelowAutoscaler,
     Action::Silence,
-    Action::SilenceForAWhile,
-    Action::TakeAway,
-    Action::FallIll,
-    Action::FallIllAndBeCleared,
+    Action::SilenceTemporarily,
+    Action::DeleteInstance,
+    Action::ReportUnhealthy,
+    Action::ReportUnhealthyThenUncordon,
     Action::FailAGpu,
     Action::Plant,
 ];
 
 impl Churn {
-    /// Goes on until `stop`; answers how much was done.
+    /// Performs random actions until `stop` is canceled, and returns how many succeeded.
     pub(super) async fn run(self, stop: CancellationToken) -> usize {
-        // Repairs come first, while there are machines to repair.
+        // GPU failures come first, while there are still instances to repair.
         let (mut done, mut round) = (0, vec![Action::FailAGpu; 2]);
         while !stop.is_cancelled() {
-            // In rounds, so that a run with few actions still has each kind.
+            // Actions are drawn without replacement, so that even a short run covers each kind.
             if round.is_empty() {
                 round = ACTIONS.to_vec();
             }
             let chosen = rand::rng().random_range(0..round.len());
             let mut pause = Duration::from_millis(rand::rng().random_range(0..=LONGEST_PAUSE_MS));
-            if self.carry_out(round[chosen]).await.is_some() {
+            if self.perform(round[chosen]).await.is_some() {
                 round.swap_remove(chosen);
                 done += 1;
                 pause += self.pause;
@@ -79,23 +82,23 @@ impl Churn {
         done
     }
 
-    async fn carry_out(&self, action: Action) -> Option<()> {
+    async fn perform(&self, action: Action) -> Option<()> {
         match action {
-            Action::ScaleByHand => {
+            Action::ScaleManually => {
                 let nodes = rand::rng().random_range(2..=5);
                 self.scale("by-hand", nodes, 600_000).await
             }
-            Action::ScaleBelowTheStrategy => self.scale("busy", 1, 0).await,
+            Action::ScaleBelowAutoscaler => self.scale("busy", 1, 0).await,
             Action::Silence => self.kill("stays").await.map(drop),
-            Action::SilenceForAWhile => {
+            Action::SilenceTemporarily => {
                 let machine = self.kill("stays").await?;
                 self.host.clock.sleep(SILENCE).await;
                 self.post(&format!("/v1/admin/instances/{machine}/revive"), "{}").await
             }
-            Action::TakeAway => self.kill("vanishes").await.map(drop),
-            Action::FallIll => self.fall_ill().await.map(drop),
-            Action::FallIllAndBeCleared => {
-                let node_id = self.fall_ill().await?;
+            Action::DeleteInstance => self.kill("vanishes").await.map(drop),
+            Action::ReportUnhealthy => self.report_unhealthy().await.map(drop),
+            Action::ReportUnhealthyThenUncordon => {
+                let node_id = self.report_unhealthy().await?;
                 self.host.clock.sleep(SILENCE).await;
                 let request = api::IssueCommandRequest {
                     node_id,
@@ -107,7 +110,7 @@ impl Churn {
             Action::FailAGpu => self.fail_a_gpu().await,
             Action::Plant => {
                 let name = format!("{PLANTED}{}", rand::rng().random::<u32>());
-                self.shop.buy(&name, &self.cluster_id).await.ok().map(drop)
+                self.shop.launch(&name, &self.cluster_id).await.ok().map(drop)
             }
         }
     }
@@ -119,7 +122,7 @@ impl Churn {
         self.client.call::<ScalePool>(request, &options()).await.ok().map(drop)
     }
 
-    /// The machines that work; none if the group does not answer.
+    /// Lists the running instances. Returns an empty list if the call fails.
     pub(super) async fn running(&self) -> Vec<api::InstanceInfo> {
         let state = api::InstanceState::Running.into();
         let request = api::ListInstancesRequest { state, ..Default::default() };
@@ -131,7 +134,7 @@ impl Churn {
         self.running().await.choose(&mut rand::rng()).cloned()
     }
 
-    /// Ends an agent; answers the machine's id.
+    /// Kills a random instance's agent and returns the instance's cloud ID.
     async fn kill(&self, machine: &str) -> Option<String> {
         let id = self.victim().await?.provider_ref;
         let body = format!("{{\"machine\": \"{machine}\"}}");
@@ -139,8 +142,8 @@ impl Churn {
         Some(id)
     }
 
-    /// Two unhealthy reports; answers the node.
-    async fn fall_ill(&self) -> Option<String> {
+    /// Sends two unhealthy reports for a random node and returns its ID.
+    async fn report_unhealthy(&self) -> Option<String> {
         let node_id = self.victim().await?.node_id;
         for _ in 0..2 {
             let result = api::HealthCheckResult {
@@ -157,7 +160,7 @@ impl Churn {
         Some(node_id)
     }
 
-    /// An error of a GPU that has to be reset.
+    /// Reports an XID that requires a GPU reset on a random node.
     async fn fail_a_gpu(&self) -> Option<()> {
         let event = api::HealthEvent {
             event_type: api::HealthEventType::Xid.into(),

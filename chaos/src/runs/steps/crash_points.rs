@@ -2,24 +2,26 @@ use std::{collections::BTreeSet, fs, io, path::PathBuf};
 
 use crate::error::ChaosError;
 
-/// The folder through which replicas tell which crash points they pass, and are told at which to die.
+/// The directory in which replicas record the crash points that they reach, and in which the
+/// harness arms them.
 pub(super) struct CrashPoints {
     folder: PathBuf,
 }
 
 impl CrashPoints {
-    /// An empty folder.
+    /// Creates the crash point directory.
     pub(super) fn new(folder: PathBuf) -> Result<Self, ChaosError> {
-        fs::create_dir_all(&folder).map_err(ChaosError::system("make the crash points' folder"))?;
+        fs::create_dir_all(&folder)
+            .map_err(ChaosError::system("create the crash point directory"))?;
         Ok(Self { folder })
     }
 
-    /// What replicas need in their environment.
+    /// Returns the environment variable that enables crash points in a replica.
     pub(super) fn environment(&self) -> (String, String) {
         ("NAVARCH_CRASH_POINTS".to_owned(), self.folder.display().to_string())
     }
 
-    /// All that any replica has passed so far.
+    /// Returns all crash points that any replica has reached.
     pub(super) fn seen(&self) -> Result<BTreeSet<String>, ChaosError> {
         let failed = ChaosError::system("list the crash points");
         let listed = fs::read_dir(&self.folder).and_then(Iterator::collect::<Result<Vec<_>, _>>);
@@ -30,17 +32,17 @@ impl CrashPoints {
         Ok(names.iter().filter_map(seen).collect())
     }
 
-    /// Has the next replica that passes `point` die there.
+    /// Makes the next replica that reaches `point` crash there.
     pub(super) fn arm(&self, point: &str) -> Result<(), ChaosError> {
         fs::write(self.armed(point), "").map_err(ChaosError::system(format!("arm {point}")))
     }
 
-    /// Whether nobody has died at `point` since it was armed.
+    /// Returns whether `point` is armed and has not been triggered yet.
     pub(super) fn is_armed(&self, point: &str) -> bool {
         self.armed(point).exists()
     }
 
-    /// Takes the order back; answers whether nobody has carried it out.
+    /// Disarms `point`, and returns whether it was still armed.
     pub(super) fn disarm(&self, point: &str) -> Result<bool, ChaosError> {
         match fs::remove_file(self.armed(point)) {
             Ok(()) => Ok(true),

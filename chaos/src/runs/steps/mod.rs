@@ -1,17 +1,17 @@
-//! Leaders die at every step that controllers take, while the cloud answers ambiguously.
+//! Crashes the leader at every controller step while the cloud returns ambiguous errors.
 //!
-//! | file | holds |
+//! | file | purpose |
 //! |---|---|
-//! | `crash_points` | the folder through which replicas are told where to die |
-//! | `shop`, `planted` | machines that nobody in the group ordered, and how they are named |
-//! | `churn` | what gives controllers something to do |
-//! | `settle` | the end: peace returns, and everything is compared |
+//! | `crash_points` | the directory that configures where replicas crash |
+//! | `foreign_machines`, `planted` | instances launched outside Navarch, and their names |
+//! | `churn` | generates work for the controllers |
+//! | `settle` | waits for recovery and checks the invariants |
 
 mod churn;
 mod crash_points;
+mod foreign_machines;
 mod planted;
 mod settle;
-mod shop;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -21,7 +21,7 @@ use rand::RngExt as _;
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
 
-use self::{churn::Churn, crash_points::CrashPoints, shop::Shop};
+use self::{churn::Churn, crash_points::CrashPoints, foreign_machines::ForeignMachines};
 use super::progress;
 use crate::{
     error::ChaosError,
@@ -33,15 +33,15 @@ use crate::{
     wait::until,
 };
 
-/// How long a replica may take to serve again: far above what it takes.
+/// Timeout for a replica to become ready again.
 const LIMIT: Duration = Duration::from_secs(60);
-/// How long the points that are passed are gathered before the run may end.
+/// Minimum time spent discovering crash points.
 const WARM_UP: Duration = Duration::from_secs(30);
-/// Longest pause between two kills at random, milliseconds.
+/// Maximum delay between random kills, in milliseconds.
 const LONGEST_PAUSE_MS: u64 = 4_000;
-/// How long a leader is frozen: several election time-outs.
+/// Duration of a leader pause, several election timeouts long.
 const FREEZE: Duration = Duration::from_secs(5);
-/// What the cloud does to calls, meanwhile.
+/// The fake cloud's fault plan for the run.
 const FAULTS: &str = r#"{"seed": 7, "faults": [
     {"kind": "success_then_timeout", "rate": 0.1, "delay_ms": 300},
     {"kind": "delayed_commit", "rate": 0.1, "delay_ms": 700},
@@ -53,65 +53,65 @@ const FAULTS: &str = r#"{"seed": 7, "faults": [
     {"kind": "spurious_404", "rate": 0.03},
     {"kind": "slow", "rate": 0.2, "delay_ms": 200}]}"#;
 
-/// `navarch-chaos steps`
+/// Options for `navarch-chaos steps`.
 #[derive(Clone, Copy, Debug)]
 pub struct StepsOptions {
-    /// Crash points at most; none: all that are passed.
+    /// The maximum number of crash points to test, or `None` for all that are reached.
     pub points: Option<usize>,
-    /// How long points are armed; one that nobody passes in that time is told as not struck.
+    /// How long crash points stay armed. Points not reached in that time are reported as such.
     pub limit: Duration,
-    /// How long leaders are killed at random afterwards.
+    /// The duration of the final phase, which kills leaders at random.
     pub random: Duration,
-    /// By which API machines are bought.
+    /// The cloud API used to launch instances.
     pub cloud: CloudApi,
 }
 
-/// What came of one crash point.
+/// The result for one crash point.
 #[derive(Clone, Debug, Serialize)]
-pub struct Struck {
-    /// `controller.step.before` or `.after`.
+pub struct CrashPointResult {
+    /// The point's name: `controller.step.before` or `controller.step.after`.
     pub point: String,
-    /// From when it was armed until a leader died there, milliseconds; none: nobody passed it in time.
+    /// Milliseconds from arming until a leader crashed there, or `None` if none did.
     pub after_ms: Option<u64>,
 }
 
-/// What came of it.
+/// The results of `navarch-chaos steps`.
 #[derive(Clone, Debug, Serialize)]
 pub struct StepsReport {
-    /// Each point, in the order in which they were armed.
-    pub points: Vec<Struck>,
-    /// Leaders killed at random afterwards.
+    /// The result for each crash point.
+    pub points: Vec<CrashPointResult>,
+    /// The number of leaders killed at random.
     pub random_kills: usize,
-    /// Leaders frozen afterwards, until another one led.
+    /// The number of leaders paused until another was elected.
     pub freezes: usize,
-    /// What was done to pools and machines meanwhile.
+    /// The number of changes made to pools and instances.
     pub deeds: usize,
-    /// Machines bought in the whole run.
+    /// The number of instances launched.
     pub bought: usize,
-    /// Machines that replicas had ended.
+    /// The number of instances that Navarch terminated.
     pub ended: usize,
-    /// From the end of all faults until records, machines and targets were the same, milliseconds.
+    /// Milliseconds from the last fault until records, instances and targets matched.
     pub settled_ms: u64,
-    /// What was checked, and what it came to.
+    /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
-    /// What must not be.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 
-/// Has a leader die at each step of each controller in turn, and then at random, while pools, machines and the cloud
-/// are restless; then lets peace return and compares ledger, records and journal.
+/// Crashes the leader at each controller step and then at random, under fleet churn and cloud
+/// faults. After recovery, compares the ledger, records and event log.
 ///
 /// # Errors
-///
-/// If the run cannot be carried out, or peace does not return.
+/// Fails if the run cannot be completed or the fleet does not recover.
 pub async fn steps(
     host: &Host,
     group: GroupOptions,
     options: StepsOptions,
 ) -> Result<StepsReport, ChaosError> {
-    let folder = tempfile::tempdir().map_err(ChaosError::system("make a folder"))?;
+    let folder = tempfile::tempdir().map_err(ChaosError::system("create a temporary directory"))?;
     let points = CrashPoints::new(folder.path().join("crash-points"))?;
-    let first = CloudApi::sections(folder.path()).map_err(ChaosError::system("write a key"))?;
+    let first =
+        CloudApi::sections(folder.path()).map_err(ChaosError::system("write the join key"))?;
     let group = prepared(group, &points, (options.cloud, &first));
     let mut group = Group::start(host, group).await?;
     let client = group.client()?;
@@ -133,12 +133,12 @@ pub async fn steps(
         cloud: run.group.cloud_address(),
         shop: planted.shop.clone(),
         cluster_id: planted.cluster_id.clone(),
-        // Lambda launches one machine in 12 s.
+        // Lambda allows one launch every 12 s.
         pause: Duration::from_secs(if options.cloud == CloudApi::Lambda { 12 } else { 0 }),
     };
     run.begin_faults(&unrest).await?;
     let unrest = tokio::spawn(unrest.run(stop.clone()));
-    let done = run.strike(options).await;
+    let done = run.run_faults(options).await;
     stop.cancel();
     let deeds = unrest.await.unwrap_or_default();
     done?;
@@ -164,13 +164,13 @@ pub async fn steps(
     })
 }
 
-/// Machines that the cloud has beside those of the pools. Those that bear our tag, and that nobody ordered, must go.
+/// Instances launched outside Navarch. Those with this cluster's tag must be terminated.
 struct Planted {
-    /// Where more of them are bought.
-    shop: Shop,
-    /// Our tag.
+    /// The client for launching more such instances.
+    shop: ForeignMachines,
+    /// The cluster ID, which tags Navarch's instances.
     cluster_id: String,
-    /// Somebody else's machine: it must stay.
+    /// An instance with another cluster's tag, which must be left alone.
     theirs: String,
 }
 
@@ -178,32 +178,32 @@ struct Run<'a> {
     host: &'a Host,
     points: CrashPoints,
     group: &'a mut Group,
-    /// Points at which the next leader that passes dies, and since when.
+    /// The armed crash points, with the time at which each was armed.
     armed: BTreeMap<String, Instant>,
-    struck: Vec<Struck>,
-    /// How often a replica that had died was started again: in the end once for each point that was struck.
+    struck: Vec<CrashPointResult>,
+    /// The number of restarts of crashed replicas, eventually one per triggered point.
     restarts: usize,
     random_kills: usize,
     freezes: usize,
 }
 
 impl Run<'_> {
-    async fn strike(&mut self, options: StepsOptions) -> Result<(), ChaosError> {
-        self.strike_points(options).await?;
+    async fn run_faults(&mut self, options: StepsOptions) -> Result<(), ChaosError> {
+        self.run_points(options).await?;
         let mut idle = Vec::new();
         for (point, armed_at) in std::mem::take(&mut self.armed) {
-            // Whoever took the order away before us is about to die.
+            // If the marker file is already gone, a leader has taken it and is about to crash.
             if self.points.disarm(&point)? {
-                idle.push(Struck { point, after_ms: None });
+                idle.push(CrashPointResult { point, after_ms: None });
             } else {
                 self.armed.insert(point, armed_at);
             }
         }
         let deadline = self.host.clock.now() + LIMIT;
-        self.restart_the_dead()?;
+        self.restart_crashed()?;
         while self.restarts < self.struck.len() && self.host.clock.now() < deadline {
             self.host.clock.sleep(Duration::from_millis(20)).await;
-            self.restart_the_dead()?;
+            self.restart_crashed()?;
         }
         self.struck.append(&mut idle);
         self.group.wait_all_ready(LIMIT).await?;
@@ -215,8 +215,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Keeps every point armed at which nobody has died yet.
-    async fn strike_points(&mut self, options: StepsOptions) -> Result<(), ChaosError> {
+    /// Arms each discovered crash point until a leader has crashed there.
+    async fn run_points(&mut self, options: StepsOptions) -> Result<(), ChaosError> {
         let start = self.host.clock.now();
         loop {
             let elapsed = self.host.clock.now().since(start);
@@ -234,20 +234,24 @@ impl Run<'_> {
                 }
             }
             self.host.clock.sleep(Duration::from_millis(20)).await;
-            self.restart_the_dead()?;
+            self.restart_crashed()?;
         }
     }
 
-    /// Notes where leaders have died, and starts them again.
-    fn restart_the_dead(&mut self) -> Result<(), ChaosError> {
+    /// Records triggered crash points and restarts the crashed replicas.
+    fn restart_crashed(&mut self) -> Result<(), ChaosError> {
         let now = self.host.clock.now();
         let struck = |point: &String, _: &mut Instant| !self.points.is_armed(point);
         for (point, armed_at) in self.armed.extract_if(.., struck) {
             let after_ms = millis_of(now.since(armed_at));
-            progress::say(self.struck.len() + 1, 0, &format!("{point} after {after_ms} ms"));
-            self.struck.push(Struck { point, after_ms: Some(after_ms) });
+            progress::print_progress(
+                self.struck.len() + 1,
+                0,
+                &format!("{point} after {after_ms} ms"),
+            );
+            self.struck.push(CrashPointResult { point, after_ms: Some(after_ms) });
         }
-        // Not waited for: the others may die meanwhile, and no majority would be left.
+        // Waiting for readiness could hang, since other replicas may crash and break quorum.
         while let Some(index) = self.group.ended() {
             self.group.start_replica(index)?;
             self.restarts += 1;
@@ -262,11 +266,11 @@ impl Run<'_> {
         self.group.kill(leader).await?;
         self.group.bring_back(leader, LIMIT).await?;
         self.random_kills += 1;
-        progress::say(self.random_kills, 0, "leaders killed at random");
+        progress::print_progress(self.random_kills, 0, "leaders killed at random");
         Ok(())
     }
 
-    /// The leader stands still until another one leads, and then goes on where it was.
+    /// Pauses the leader long enough for another to be elected, then resumes it.
     async fn freeze_at_random(&mut self) -> Result<(), ChaosError> {
         let pause_ms = rand::rng().random_range(0..=LONGEST_PAUSE_MS);
         self.host.clock.sleep(Duration::from_millis(pause_ms)).await;
@@ -276,15 +280,16 @@ impl Run<'_> {
         self.group.resume(leader)?;
         self.group.wait_all_ready(LIMIT).await?;
         self.freezes += 1;
-        progress::say(self.freezes, 0, "leaders frozen");
+        progress::print_progress(self.freezes, 0, "leaders paused");
         Ok(())
     }
 
-    /// Faults begin once the pools have their minimum. Without idempotency keys, nothing is bought while leaders keep dying.
+    /// Enables cloud faults once the pools reach their minimum size. Without idempotency keys, no
+    /// launch completes while leaders keep crashing.
     async fn begin_faults(&self, churn: &Churn) -> Result<(), ChaosError> {
-        until(self.host, "three machines", LIMIT * 2, || async {
+        until(self.host, "launch of three instances", LIMIT * 2, || async {
             let running = churn.running().await.len();
-            if running >= 3 { Ok(()) } else { Err(format!("{running} run")) }
+            if running >= 3 { Ok(()) } else { Err(format!("{running} are running")) }
         })
         .await?;
         self.set_faults(FAULTS).await
@@ -292,31 +297,31 @@ impl Run<'_> {
 
     async fn set_faults(&self, plan: &str) -> Result<(), ChaosError> {
         let cloud = self.group.cloud_address();
-        until(self.host, "the faults of the cloud", LIMIT, || async {
+        until(self.host, "configuration of cloud faults", LIMIT, || async {
             let answer = http::put(self.host, &cloud, ("/v1/faults", plan), LIMIT).await?;
             if answer.status == 200 { Ok(()) } else { Err(answer.body) }
         })
         .await
     }
 
-    /// Buys two machines behind the group's back.
+    /// Launches two instances directly at the cloud, bypassing Navarch.
     async fn plant(&self, client: &Client) -> Result<Planted, ChaosError> {
         let cluster_id = settle::cluster_id(self.host, client).await?;
-        let shop = Shop::new(self.host, &self.group.cloud_address())?;
-        shop.buy("planted-ours", &cluster_id).await?;
-        let theirs = shop.buy("planted-theirs", "somebody-else").await?;
+        let shop = ForeignMachines::new(self.host, &self.group.cloud_address())?;
+        shop.launch("planted-ours", &cluster_id).await?;
+        let theirs = shop.launch("planted-theirs", "somebody-else").await?;
         Ok(Planted { shop, cluster_id, theirs })
     }
 }
 
-/// Two pools of a restless cloud, with times short enough to see every deadline pass.
+/// Configures two pools with short timeouts, so that every deadline expires during the run.
 fn prepared(
     group: GroupOptions,
     points: &CrashPoints,
     (api, first): (CloudApi, &str),
 ) -> GroupOptions {
     let server =
-        // Pools of two to five whose machines die for good would wait for an operator, or for the breakers' window.
+        // The breaker is disabled, because dead instances in such small pools would keep it open.
         ["heartbeat_interval: 500ms", "heartbeat_timeout: 2s", "autoscale_interval: 500ms",
          "breaker: {open_above_percent: 100, window: 60s}"];
     let sections = "
@@ -358,9 +363,9 @@ pools:
 
 impl Report for StepsReport {
     fn rows(&self) -> Vec<Vec<String>> {
-        let point = |struck: &Struck| {
-            let after = struck.after_ms.map_or("not passed in time".to_owned(), |ms| {
-                format!("a leader died there after {ms} ms")
+        let point = |struck: &CrashPointResult| {
+            let after = struck.after_ms.map_or("not reached in time".to_owned(), |ms| {
+                format!("leader crashed after {ms} ms")
             });
             vec![struck.point.clone(), after]
         };
@@ -368,13 +373,16 @@ impl Report for StepsReport {
         let dead = self.points.iter().filter(|struck| struck.after_ms.is_some()).count();
         rows.extend(
             [
-                ("crash points", format!("{dead} struck of {}", self.points.len())),
+                ("crash points", format!("{dead} of {} triggered", self.points.len())),
                 ("leaders killed at random", self.random_kills.to_string()),
-                ("leaders frozen", self.freezes.to_string()),
+                ("leaders paused", self.freezes.to_string()),
                 ("changes to the fleet", self.deeds.to_string()),
-                ("machines bought", format!("{}, none twice for one order", self.bought)),
-                ("machines ended", format!("{}, each with a reason in the journal", self.ended)),
-                ("wait for ledger = records = targets", format!("{} ms", self.settled_ms)),
+                ("instances launched", format!("{}, one per launch request", self.bought)),
+                (
+                    "instances terminated",
+                    format!("{}, each with a reason in the event log", self.ended),
+                ),
+                ("time to converge", format!("{} ms", self.settled_ms)),
             ]
             .map(|(name, value)| vec![name.to_owned(), value]),
         );

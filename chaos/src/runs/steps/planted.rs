@@ -1,2 +1,2 @@
-/// What the names of machines begin with that nobody in the group ordered.
+/// Name prefix of the instances that the test launches outside Navarch.
 pub(super) const PLANTED: &str = "planted-";

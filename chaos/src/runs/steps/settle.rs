@@ -21,31 +21,31 @@ use crate::{
     wait::until,
 };
 
-/// How long peace may take: pauses after capacity failures last minutes, and what a cloud does not show is not
-/// believed for more than one.
-const PEACE_LIMIT: Duration = Duration::from_secs(400);
-/// Limit of one call.
+/// Timeout for the fleet to converge. Backoffs after capacity errors last minutes, and an instance
+/// missing from a listing is doubted for over a minute.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(400);
+/// Timeout for each API call.
 const LIMIT: Duration = Duration::from_secs(10);
-/// The pools and their maxima.
+/// The maximum size of each pool.
 const MAXIMA: [(&str, u32); 2] = [("by-hand", 8), ("busy", 5)];
 
-/// What must hold of the whole run.
+/// The invariants checked at the end of the run.
 const INVARIANTS: [&dyn Invariant; 12] = [
-    &invariants::BoughtOnce,
+    &invariants::LaunchedOnce,
     &invariants::IntentFirst,
     &invariants::NothingLeaks,
     &invariants::WithinMaximum,
     &invariants::OneSessionActs,
-    &invariants::OrderedWithinTarget,
+    &invariants::RequestedWithinTarget,
     &invariants::TerminateReason,
     &invariants::JournalContiguous,
     &invariants::JournalEqual,
-    &invariants::RepairedApart,
+    &invariants::RepairsDoNotOverlap,
     &invariants::StatesEqual,
     &invariants::TimeForward,
 ];
 
-/// What was found at the end.
+/// The results of the final check.
 pub(super) struct Settled {
     pub(super) bought: usize,
     pub(super) ended: usize,
@@ -53,9 +53,9 @@ pub(super) struct Settled {
     pub(super) invariants: Vec<InvariantRecord>,
 }
 
-/// The cluster's id, which machines bear.
+/// Returns the cluster ID, which tags the group's instances.
 pub(super) async fn cluster_id(host: &Host, client: &Client) -> Result<String, ChaosError> {
-    until(host, "the cluster's id", LIMIT, || async {
+    until(host, "retrieval of the cluster ID", LIMIT, || async {
         let request = api::ListReplicasRequest {};
         let answer = client.call::<ListReplicas>(request, &CallOptions::within(LIMIT)).await;
         answer.map(|answer| answer.message.cluster_id).map_err(|error| error.to_string())
@@ -63,7 +63,8 @@ pub(super) async fn cluster_id(host: &Host, client: &Client) -> Result<String, C
     .await
 }
 
-/// Starts the agents again that were killed during a reboot. The group gives a reboot 30 minutes, which no run waits for.
+/// Restarts agents that were killed during a reboot, because the group's 30-minute reboot timeout
+/// is longer than any run.
 async fn finish_reboots(host: &Host, client: &Client, cloud: &str) -> Result<(), String> {
     let options = CallOptions::within(LIMIT);
     let listed = client.call::<ListNodes>(api::ListNodesRequest::default(), &options).await;
@@ -84,43 +85,43 @@ fn is_open_reboot(command: &api::CommandInfo) -> bool {
         && command.parameters.get("name").is_some_and(|name| name == RepairAction::Reboot.name())
 }
 
-/// Waits until machines, records and targets agree, and judges the whole history. `stranger` is the machine that is
-/// somebody else's.
+/// Waits until instances, records and targets match, then checks all invariants. `foreign_id` is the
+/// ID of the instance that Navarch does not manage.
 pub(super) async fn settle(
     host: &Host,
     group: &mut Group,
     client: &Client,
-    stranger: &str,
+    foreign_id: &str,
 ) -> Result<Settled, ChaosError> {
     let cloud = group.cloud_address();
     let start = host.clock.now();
     let operator = Operator::new(client.clone());
-    let peaceful = until(host, "peace", PEACE_LIMIT, || async {
+    let converged = until(host, "fleet convergence", CONVERGENCE_TIMEOUT, || async {
         host.clock.sleep(Duration::from_millis(500)).await;
-        operator.clear_the_well().await;
+        operator.uncordon_recovered_nodes().await;
         finish_reboots(host, client, &cloud).await?;
-        let evidence = standing(host, client, &cloud, stranger).await?;
+        let evidence = fleet_evidence(host, client, &cloud, foreign_id).await?;
         let leaks = invariants::NothingLeaks.check(&evidence);
         if leaks.verdict() == Verdict::Held { Ok(evidence) } else { Err(format!("{leaks:?}")) }
     });
-    let evidence = match peaceful.await {
+    let evidence = match converged.await {
         Ok(evidence) => evidence,
-        // Where peace does not return, what it lacks is what was found.
-        Err(ChaosError::Late { .. }) => {
-            standing(host, client, &cloud, stranger).await.map_err(trouble("the group"))?
-        }
+        // If the fleet never converges, its final state becomes the evidence of the violation.
+        Err(ChaosError::Late { .. }) => fleet_evidence(host, client, &cloud, foreign_id)
+            .await
+            .map_err(tool_error("the group"))?,
         Err(error) => return Err(error),
     };
     let settled = host.clock.now().since(start);
     group.check_running()?;
-    let ledger = cloud::ledger(host, &cloud).await.map_err(trouble("the fake cloud"))?;
+    let ledger = cloud::ledger(host, &cloud).await.map_err(tool_error("the fake cloud"))?;
     let bought = ledger.iter().filter(|entry| entry.effect == Effect::Created).count();
-    let ended = ledger.iter().filter(|entry| cloud::is_given_back(entry)).count();
+    let ended = ledger.iter().filter(|entry| cloud::is_terminated_by_navarch(entry)).count();
     let keys = ledger.iter().filter_map(|entry| entry.idempotency_key.clone());
     let evidence = Evidence {
         outside_orders: keys.filter(|key| key.starts_with(PLANTED)).collect(),
         journals: group::journals(group).await?,
-        states: group::passing_states(host, group).await,
+        states: group::sample_states(host, group).await,
         ledger: Some(ledger),
         ..evidence
     };
@@ -132,24 +133,24 @@ pub(super) async fn settle(
     })
 }
 
-/// What a program says that does not do what the run needs.
-pub(super) fn trouble(program: &'static str) -> impl Fn(String) -> ChaosError {
+/// Returns a closure that wraps a message as an error of the named component.
+pub(super) fn tool_error(program: &'static str) -> impl Fn(String) -> ChaosError {
     move |problem| ChaosError::Tool { program: program.to_owned(), problem }
 }
 
-/// What shows whether every pool has its target, all of it running, and the cloud these machines and no others of ours.
-async fn standing(
+/// Collects the pools, instance records and cloud instances needed to check for convergence.
+async fn fleet_evidence(
     host: &Host,
     client: &Client,
     cloud: &str,
-    stranger: &str,
+    foreign_id: &str,
 ) -> Result<Evidence, String> {
     let text = |error: ChaosError| error.to_string();
     Ok(Evidence {
         pools: Some(group::pools(client).await.map_err(text)?),
         instances: Some(group::instances(client).await.map_err(text)?),
         machines: Some(cloud::machines(host, cloud).await?),
-        strangers: [stranger.to_owned()].into(),
+        strangers: [foreign_id.to_owned()].into(),
         maxima: MAXIMA.map(|(pool, maximum)| (pool.to_owned(), maximum)).into(),
         ..Evidence::default()
     })

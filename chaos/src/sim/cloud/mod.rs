@@ -1,12 +1,13 @@
-//! A cloud in memory: the machines of `navarch fake-cloud`, with the same faults and the same ledger, reached without HTTP.
+//! An in-memory version of `navarch fake-cloud`, with the same instances, faults and ledger but no
+//! HTTP.
 //!
-//! | file | for |
+//! | file | purpose |
 //! |---|---|
-//! | `market` | [`CloudModel`]: machines, ledger, agents that boot and end; no fault touches it |
-//! | `access` | [`Access`]: a replica's way to it, where faults are met |
+//! | `model` | [`CloudModel`]: the ground truth of instances, ledger and agents |
+//! | `client` | [`CloudClient`]: a replica's client, which applies request faults |
 
-mod access;
-mod market;
+mod client;
+mod model;
 
-pub(super) use access::Access;
-pub(super) use market::{CloudModel, now_ms};
+pub(super) use client::CloudClient;
+pub(super) use model::{CloudModel, now_ms};

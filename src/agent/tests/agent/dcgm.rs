@@ -1,4 +1,4 @@
-//! Runs the agent against a scripted `dcgmi` and toy replicas.
+//! Runs the agent against a scripted `dcgmi` and mock replicas.
 
 use std::{fs, os::unix::fs::PermissionsExt as _, path::PathBuf, sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use navarch_proto::api::{NodeCommand, NodeCommandType};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use crate::fake_replica::{Script, State, Toy};
+use crate::fake_replica::{MockReplica, Script, State};
 
 const XID_94: &str = "Detected XID 94 for GPU 0";
 const LINK_0: &str = "GPU 0's NvLink link 0 is currently down";
@@ -46,10 +46,10 @@ impl Machine {
     }
 
     /// Runs an agent until `scenario` ends.
-    async fn run(&self, toy: &Toy, scenario: impl Future<Output = ()>) {
+    async fn run(&self, mock: &MockReplica, scenario: impl Future<Output = ()>) {
         let (clock, spawner) = (Clock::system(), SystemSpawner::current());
         let options = client_options(clock.clone(), Arc::clone(&spawner));
-        let client = Client::new(std::slice::from_ref(&toy.address), options).unwrap();
+        let client = Client::new(std::slice::from_ref(&mock.address), options).unwrap();
         let config = AgentConfig {
             gpus: Arc::new(FakeGpus::new("n1", 1)),
             state_dir: Some(self.path("state")),
@@ -71,12 +71,12 @@ fn messages(state: &State) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn lost_link_is_reported_after_a_restart_and_a_repair_and_an_xid_only_once() {
+async fn lost_nvlink_is_reported_after_restart_and_repair_but_xid_only_once() {
     let (script, machine) = (Script::new(), Machine::new());
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let events = |count| script.until("the events", move |state| messages(state).len() >= count);
     machine.set("D U", &[LINK_0], XID_94);
-    machine.run(&toy, events(1)).await;
+    machine.run(&mock, events(1)).await;
     machine.set("D D", &[LINK_0, LINK_1], XID_94);
     let repair = async {
         events(2).await;
@@ -92,7 +92,7 @@ async fn lost_link_is_reported_after_a_restart_and_a_repair_and_an_xid_only_once
         Clock::system().sleep(Duration::from_secs(28)).await;
         events(3).await;
     };
-    machine.run(&toy, repair).await;
+    machine.run(&mock, repair).await;
     let state = script.lock();
     assert_eq!(messages(&state), [&format!("XID 94: reported by DCGM: {XID_94}"), LOST, LOST]);
     let events: Vec<_> = state.reports.iter().flat_map(|report| &report.events).collect();

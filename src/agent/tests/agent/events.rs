@@ -1,4 +1,4 @@
-//! Health events of the node agent on their way to toy replicas.
+//! Tests of health event delivery from the node agent to mock replicas.
 
 use std::{
     collections::BTreeSet,
@@ -20,7 +20,7 @@ use navarch_proto::api::{GpuInfo, GpuMetrics, HealthEvent, HealthEventType, Heal
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::fake_replica::{Script, State, Toy};
+use crate::fake_replica::{MockReplica, Script, State};
 
 struct Running {
     stop: CancellationToken,
@@ -28,12 +28,12 @@ struct Running {
 }
 
 impl Running {
-    fn start(toy: &Toy, config: AgentConfig) -> Self {
-        Self::start_on(SystemSpawner::current(), toy, config)
+    fn start(mock: &MockReplica, config: AgentConfig) -> Self {
+        Self::start_on(SystemSpawner::current(), mock, config)
     }
 
-    fn start_on(spawner: Arc<dyn Spawner>, toy: &Toy, config: AgentConfig) -> Self {
-        Self::start_towards(&toy.address, spawner, config)
+    fn start_on(spawner: Arc<dyn Spawner>, mock: &MockReplica, config: AgentConfig) -> Self {
+        Self::start_towards(&mock.address, spawner, config)
     }
 
     fn start_towards(address: &str, spawner: Arc<dyn Spawner>, config: AgentConfig) -> Self {
@@ -66,16 +66,16 @@ fn with(gpus: &Arc<FakeGpus>, state: Option<&Path>) -> AgentConfig {
     AgentConfig { gpus, state_dir, ..AgentConfig::new("n1") }
 }
 
-fn told(state: &State) -> Vec<&HealthEvent> {
+fn reported_events(state: &State) -> Vec<&HealthEvent> {
     state.reports.iter().flat_map(|report| &report.events).collect()
 }
 
 fn messages(state: &State) -> BTreeSet<&str> {
-    told(state).into_iter().map(|event| event.message.as_str()).collect()
+    reported_events(state).into_iter().map(|event| event.message.as_str()).collect()
 }
 
-/// Waits until there is something in the file of events.
-async fn until_kept(state_dir: &Path) {
+/// Waits until the agent's event queue file is not empty.
+async fn until_persisted(state_dir: &Path) {
     let queue = state_dir.join("events.queue");
     let kept = async {
         while fs::metadata(&queue).map_or(0, |queue| queue.len()) == 0 {
@@ -85,32 +85,31 @@ async fn until_kept(state_dir: &Path) {
     Clock::system().timeout(Duration::from_secs(20), kept).await.expect("written");
 }
 
-/// Without it an XID would wait for the next report of the checks, a minute or more, and jobs run on a broken GPU.
 #[tokio::test]
-async fn an_event_is_told_without_waiting_for_the_checks() {
+async fn gpu_events_are_reported_before_the_next_check_interval() {
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
-    let agent = Running::start(&toy, with(&gpus, None));
+    let agent = Running::start(&mock, with(&gpus, None));
     script.until("the checks", |state| state.reports.len() == 1).await;
     [79, 31, 31].into_iter().for_each(|code| gpus.inject(xid(code)));
-    script.until("the events", |state| told(state).len() == 3).await;
+    script.until("the events", |state| reported_events(state).len() == 3).await;
     agent.end().await;
     let state = script.lock();
-    assert_eq!(state.reports.len(), 2, "they go together");
+    assert_eq!(state.reports.len(), 2, "the events must be sent in one batch");
     assert!(state.reports[1].results.is_empty());
-    let ids: BTreeSet<_> = told(&state).into_iter().map(|event| event.event_id.clone()).collect();
+    let ids: BTreeSet<_> =
+        reported_events(&state).into_iter().map(|event| event.event_id.clone()).collect();
     assert_eq!(ids.len(), 3);
 }
 
-/// Without it a report whose answer was lost would count twice.
 #[tokio::test]
-async fn a_repeated_report_carries_the_same_events_under_the_same_id() {
+async fn retried_report_keeps_its_events_and_request_id() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
-    let agent = Running::start(&toy, with(&gpus, None));
+    let agent = Running::start(&mock, with(&gpus, None));
     script.until("the checks", |state| state.reports.len() == 1).await;
     let before = script.count("", "ReportHealth");
     // Reports are refused until the node has registered again.
@@ -118,66 +117,65 @@ async fn a_repeated_report_carries_the_same_events_under_the_same_id() {
     gpus.inject(xid(79));
     let tries =
         |state: &State| state.calls.iter().filter(|call| call.method == "ReportHealth").count();
-    script.until("a try", |state| tries(state) > before).await;
+    script.until("a report attempt", |state| tries(state) > before).await;
     gpus.inject(xid(31));
-    script.until("all events", |state| told(state).len() == 2).await;
+    script.until("all events", |state| reported_events(state).len() == 2).await;
     agent.end().await;
     let state = script.lock();
     let reports = state.calls.iter().filter(|call| call.method == "ReportHealth").skip(before);
     let ids: Vec<_> = reports.map(|call| call.text("navarch-request-id")).collect();
     assert!(ids.len() > 2 && ids[0].starts_with("health-"), "{ids:?}");
     let distinct: BTreeSet<_> = ids.iter().collect();
-    // The first batch until it is acknowledged, then the other event.
+    // The first batch is retried until it is acknowledged, and only then is the second event sent.
     assert_eq!(distinct.len(), 2, "{ids:?}");
     assert!(ids.is_sorted_by_key(|id| **id != *ids[0]), "{ids:?}");
 }
 
-/// Without it an outage of the group, or the end of an agent during one, would lose what was seen meanwhile.
 #[tokio::test]
-async fn events_outlive_an_outage_and_the_agent() {
+async fn events_survive_control_plane_outage_and_agent_restart() {
     let directory = tempfile::tempdir().unwrap();
     let state_dir = directory.path().join("state");
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
-    let agent = Running::start(&toy, with(&gpus, Some(&state_dir)));
+    let agent = Running::start(&mock, with(&gpus, Some(&state_dir)));
     script.until("the checks", |state| state.reports.len() == 1).await;
-    let address = toy.kill();
+    let address = mock.kill();
     gpus.inject(xid(79));
     gpus.inject(xid(48));
-    until_kept(&state_dir).await;
+    until_persisted(&state_dir).await;
     agent.end().await;
-    let toy = Toy::start_at(address, &script, None);
-    let agent = Running::start(&toy, with(&gpus, Some(&state_dir)));
+    let mock = MockReplica::start_at(address, &script, None);
+    let agent = Running::start(&mock, with(&gpus, Some(&state_dir)));
     script.until("the events", |state| messages(state).len() == 2).await;
     agent.end().await;
-    assert_eq!(told(&script.lock()).len(), 2);
+    assert_eq!(reported_events(&script.lock()).len(), 2);
 }
 
-/// Without it an XID that the driver's events do not tell would be seen by nobody.
 #[tokio::test]
-async fn xids_of_the_kernel_log_are_told() {
+async fn new_xids_in_the_kernel_log_are_reported() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("kmsg");
     fs::write(&log, "3,1,1,-;NVRM: Xid (PCI:0000:04:00): 79, an old story\n").unwrap();
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
     let config = AgentConfig { kernel_log: Some(log.clone()), ..with(&gpus, None) };
-    let agent = Running::start(&toy, config);
+    let agent = Running::start(&mock, config);
     let watched = |state: &State| {
         let results = state.reports.iter().flat_map(|report| &report.results);
         results.filter(|check| check.check_name == "xid").count() > 0
     };
     script.until("the checks", watched).await;
-    // By now the log has been opened, or is: wait until what is new is news.
+    // The agent needs time to open the log, because it reports only lines that are appended
+    // afterward.
     Clock::system().sleep(Duration::from_millis(500)).await;
     let line = "3,2,2,-;NVRM: Xid (PCI:0000:04:00): 94, pid=7, name=job, Contained: SM (0x1)\n";
     fs::OpenOptions::new().append(true).open(&log).unwrap().write_all(line.as_bytes()).unwrap();
-    script.until("the XID", |state| !told(state).is_empty()).await;
+    script.until("the XID", |state| !reported_events(state).is_empty()).await;
     agent.end().await;
     let state = script.lock();
-    let event = told(&state)[0];
+    let event = reported_events(&state)[0];
     assert_eq!((event.gpu_index, &*event.gpu_uuid), (3, "GPU-fake-n1-3"));
     assert_eq!(event.metrics["xid_code"], "94");
     let checks = state.reports.iter().flat_map(|report| &report.results);
@@ -185,34 +183,37 @@ async fn xids_of_the_kernel_log_are_told() {
     assert_eq!(statuses, [i32::from(HealthStatus::Healthy)].into());
 }
 
-/// Without it the checks that go with a repeated batch would be swallowed with it: the group knows its request id.
+/// The group deduplicates a retried batch by its request ID, so check results sent with it would be
+/// dropped.
 #[tokio::test]
-async fn checks_are_not_swallowed_with_a_repeated_batch() {
+async fn check_results_are_sent_separately_from_retried_event_batch() {
     let script = Script::new();
     script.lock().check_interval = 1;
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
-    let agent = Running::start(&toy, with(&gpus, None));
+    let agent = Running::start(&mock, with(&gpus, None));
     script.until("the checks", |state| !state.reports.is_empty()).await;
-    // Each takes effect, and the agent hears of none for a while: the batch is repeated, with the checks of each round.
+    // The next six reports take effect but their responses are lost, so the agent retries the batch
+    // across several check intervals.
     script.lock().lose_reports = 6;
     gpus.inject(xid(79));
     let checks = |state: &State| {
         let results = state.reports.iter().map(|report| report.results.len());
         results.filter(|results| *results > 0).count()
     };
-    script.until("the event", |state| !told(state).is_empty()).await;
+    script.until("the event", |state| !reported_events(state).is_empty()).await;
     let before = checks(&script.lock());
     script.until("fresh checks", |state| state.lose_reports == 0 && checks(state) > before).await;
     agent.end().await;
     let state = script.lock();
-    assert_eq!(told(&state).len(), 1);
-    let repeated: Vec<_> = state.swallowed.iter().filter(|one| !one.events.is_empty()).collect();
+    assert_eq!(reported_events(&state).len(), 1);
+    let repeated: Vec<_> =
+        state.duplicate_reports.iter().filter(|one| !one.events.is_empty()).collect();
     assert!(!repeated.is_empty(), "the batch was repeated");
     assert!(repeated.iter().all(|report| report.results.is_empty()), "{repeated:?}");
 }
 
-/// GPUs that only count errors.
+/// A GPU source that reports only ECC error counters.
 struct Counting(Mutex<(u64, u64)>);
 
 impl GpuSource for Counting {
@@ -248,86 +249,84 @@ impl GpuSource for Counting {
     }
 }
 
-/// Without it memory errors of the time in which no agent ran would be lost, or told again at every start.
 #[tokio::test]
-async fn memory_errors_of_the_time_between_two_agents_are_told() {
+async fn ecc_errors_while_agent_was_stopped_are_reported_once() {
     let directory = tempfile::tempdir().unwrap();
     let state_dir = directory.path().join("state");
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(Counting(Mutex::new((700, 2))));
     let config = || {
         let (gpus, state_dir) = (Arc::clone(&gpus) as Arc<dyn GpuSource>, Some(state_dir.clone()));
         AgentConfig { gpus, state_dir, ..AgentConfig::new("n1") }
     };
-    // Each is told within a second or so of the first reports; what must not be told would be by then.
+    // Events arrive within about a second of the first reports, so unexpected events would also
+    // have arrived by then.
     for (errors, expected) in [
         ((700, 2), &[][..]),
         ((712, 3), &[("ecc_dbe_count", "1"), ("ecc_sbe_count", "12")][..]),
         ((712, 3), &[][..]),
-        // The driver was loaded anew.
+        // Lower counters simulate a driver reload.
         ((5, 0), &[("ecc_sbe_count", "5")][..]),
     ] {
         script.lock().reports.clear();
         *gpus.0.lock().unwrap() = errors;
-        let agent = Running::start(&toy, config());
+        let agent = Running::start(&mock, config());
         script
             .until("the checks", |state| state.reports.iter().any(|one| !one.results.is_empty()))
             .await;
-        script.until("the events", |state| told(state).len() >= expected.len()).await;
+        script.until("the events", |state| reported_events(state).len() >= expected.len()).await;
         agent.end().await;
         let state = script.lock();
-        let metrics = told(&state).into_iter().flat_map(|event| &event.metrics);
+        let metrics = reported_events(&state).into_iter().flat_map(|event| &event.metrics);
         let metrics: Vec<_> = metrics.map(|(name, value)| (&**name, &**value)).collect();
         assert_eq!(metrics, expected, "{errors:?}");
     }
 }
 
-/// Without it what befalls the GPUs while a group is away at the start of an agent would be in memory alone.
 #[tokio::test]
-async fn events_are_kept_before_the_node_is_registered() {
+async fn events_are_persisted_before_the_node_is_registered() {
     let directory = tempfile::tempdir().unwrap();
     let state_dir = directory.path().join("state");
     let script = Script::new();
-    let address = Toy::start(&script).kill();
+    let address = MockReplica::start(&script).kill();
     let gpus = Arc::new(FakeGpus::new("n1", 8));
     let config = with(&gpus, Some(&state_dir));
     let agent = Running::start_towards(&address.to_string(), SystemSpawner::current(), config);
     gpus.inject(xid(79));
-    until_kept(&state_dir).await;
+    until_persisted(&state_dir).await;
     agent.end().await;
-    let toy = Toy::start_at(address, &script, None);
+    let mock = MockReplica::start_at(address, &script, None);
     let fresh = Arc::new(FakeGpus::new("n1", 8));
-    let agent = Running::start(&toy, with(&fresh, Some(&state_dir)));
+    let agent = Running::start(&mock, with(&fresh, Some(&state_dir)));
     script.until("the event", |state| messages(state).len() == 1).await;
     agent.end().await;
 }
 
-/// Without it an agent that is stopped would take with it what it was told last.
 #[tokio::test]
-async fn what_is_seen_as_the_agent_stops_is_kept() {
+async fn events_observed_during_agent_shutdown_are_persisted() {
     let directory = tempfile::tempdir().unwrap();
     let state_dir = directory.path().join("state");
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     for code in 1..=5 {
         let gpus = Arc::new(FakeGpus::new("n1", 8));
-        let agent = Running::start(&toy, with(&gpus, Some(&state_dir)));
+        let agent = Running::start(&mock, with(&gpus, Some(&state_dir)));
         let seen = usize::try_from(code).unwrap();
         script.until("an agent", |state| state.registrations.len() == seen).await;
         gpus.inject(xid(code));
         agent.end().await;
     }
     let none = Arc::new(FakeGpus::new("n1", 8));
-    let agent = Running::start(&toy, with(&none, Some(&state_dir)));
+    let agent = Running::start(&mock, with(&none, Some(&state_dir)));
     script.until("all events", |state| messages(state).len() == 5).await;
     agent.end().await;
 }
 
-/// Loses the thread that keeps health events.
-struct Losing(Arc<dyn Spawner>);
+/// A spawner that never starts the thread that persists health events.
+struct NoEventThread(Arc<dyn Spawner>);
 
-impl Spawner for Losing {
+impl Spawner for NoEventThread {
     fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle {
         self.0.spawn_boxed(name, task)
     }
@@ -344,17 +343,16 @@ impl Spawner for Losing {
     }
 }
 
-/// Without it an agent that can keep no event any more would run on and look well.
 #[tokio::test]
-async fn an_agent_that_cannot_keep_events_ends_and_says_so() {
+async fn agent_exits_with_error_when_it_cannot_persist_events() {
     let directory = tempfile::tempdir().unwrap();
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
-    let spawner = Arc::new(Losing(SystemSpawner::current()));
+    let spawner = Arc::new(NoEventThread(SystemSpawner::current()));
     let agent =
-        Running::start_on(spawner, &toy, with(&gpus, Some(&directory.path().join("state"))));
+        Running::start_on(spawner, &mock, with(&gpus, Some(&directory.path().join("state"))));
     let ended = Clock::system().timeout(Duration::from_secs(20), agent.task).await;
-    let error = ended.expect("it ends").unwrap().unwrap_err();
+    let error = ended.expect("the agent must exit").unwrap().unwrap_err();
     assert!(matches!(error, AgentError::EventsNotKept), "{error}");
 }

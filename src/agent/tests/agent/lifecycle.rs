@@ -1,4 +1,4 @@
-//! The node agent against toy replicas.
+//! Tests of the node agent against mock replicas.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-use crate::fake_replica::{Script, Toy};
+use crate::fake_replica::{MockReplica, Script};
 
 struct Running {
     stop: CancellationToken,
@@ -27,10 +27,11 @@ impl Running {
     }
 }
 
-fn start(toys: &[&Toy], config: AgentConfig, clock: Clock) -> Running {
-    let endpoints: Vec<_> = toys.iter().map(|toy| toy.address.clone()).collect();
+fn start(mocks: &[&MockReplica], config: AgentConfig, clock: Clock) -> Running {
+    let endpoints: Vec<_> = mocks.iter().map(|mock| mock.address.clone()).collect();
     let spawner = SystemSpawner::current();
-    // Sockets take real time: a clock that leaps must not end a call that is under way.
+    // The client uses the system clock, so that advancing the fake clock does not time out real
+    // socket calls.
     let options = client_options(Clock::system(), Arc::clone(&spawner));
     let client = Client::new(&endpoints, options).unwrap();
     let stop = CancellationToken::new();
@@ -48,7 +49,7 @@ fn command(id: &str, kind: NodeCommandType) -> NodeCommand {
     }
 }
 
-/// A diagnostic that leaves a line in a file each time it runs.
+/// Returns a diagnostic that appends a line to a file on each run.
 fn counting(directory: &tempfile::TempDir) -> (String, Diagnostic) {
     let script = directory.path().join("count.sh");
     let log = directory.path().join("count.log");
@@ -62,11 +63,10 @@ fn runs(directory: &tempfile::TempDir) -> usize {
     log.unwrap_or_default().lines().count()
 }
 
-/// Without it a node would be listed without what it is, or judged by figures that are made up.
 #[tokio::test]
-async fn registers_beats_and_reports_what_it_is() {
+async fn agent_registers_and_sends_heartbeats_and_health_reports() {
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let gpus = Arc::new(FakeGpus::new("n1", 8));
     gpus.inject(HealthEvent {
         event_type: HealthEventType::Xid.into(),
@@ -80,9 +80,9 @@ async fn registers_beats_and_reports_what_it_is() {
         gpus,
         ..AgentConfig::new("n1")
     };
-    let agent = start(&[&toy], config, Clock::system());
+    let agent = start(&[&mock], config, Clock::system());
     script
-        .until("a beat and both reports", |state| {
+        .until("a heartbeat and both reports", |state| {
             !state.heartbeats.is_empty() && state.reports.len() == 2
         })
         .await;
@@ -102,92 +102,93 @@ async fn registers_beats_and_reports_what_it_is() {
     let checks: Vec<_> = report.results.iter().map(|check| &*check.check_name).collect();
     assert_eq!(checks, ["boot", "nvml", "xid"]);
     assert!(report.results.iter().all(|check| check.status() == HealthStatus::Healthy));
-    assert_eq!(events.events[0].message, "XID 79", "what befell a GPU comes first");
+    assert_eq!(events.events[0].message, "XID 79", "GPU events must be reported before the checks");
 }
 
-/// Without it agents would beat too seldom and be lost, or too often and swamp the leader.
 #[tokio::test(flavor = "current_thread")]
-async fn beats_at_the_interval_it_is_told() {
+async fn agent_uses_heartbeat_interval_from_control_plane() {
     let script = Script::new();
     script.lock().heartbeat_interval = 10;
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let fake = FakeClock::new(1_700_000_000_000);
-    let agent = start(&[&toy], AgentConfig::new("n1"), Clock::fake(Arc::clone(&fake)));
-    let beats = |count: usize| {
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::fake(Arc::clone(&fake)));
+    let heartbeats_seen = |count: usize| {
         let script = Arc::clone(&script);
         async move {
-            script.until("the next beat", |state| state.heartbeats.len() >= count).await;
-            // One too many would come within this time.
+            script.until("the next heartbeat", |state| state.heartbeats.len() >= count).await;
+            // An extra heartbeat would arrive within this time.
             Clock::system().sleep(Duration::from_millis(100)).await;
             assert_eq!(script.lock().heartbeats.len(), count);
         }
     };
     let seconds = Duration::from_secs;
-    beats(1).await;
-    // The second comes after half to all of the interval; then each interval brings one.
+    heartbeats_seen(1).await;
+    // The second heartbeat follows after 50 to 100% of the interval. After that, there is one per
+    // interval.
     fake.advance(seconds(10)).await;
-    beats(2).await;
+    heartbeats_seen(2).await;
     for count in 3..6 {
         fake.advance(seconds(10)).await;
-        beats(count).await;
+        heartbeats_seen(count).await;
     }
     script.lock().next_interval_ms = 60_000;
     fake.advance(seconds(10)).await;
-    beats(6).await;
+    heartbeats_seen(6).await;
     fake.advance(seconds(49)).await;
-    beats(6).await;
+    heartbeats_seen(6).await;
     fake.advance(seconds(11)).await;
-    beats(7).await;
+    heartbeats_seen(7).await;
     agent.end().await;
 }
 
-/// Without it a group that lost a node's record would never hear of the node again.
 #[tokio::test]
-async fn registers_again_when_it_is_not_known_but_not_in_a_storm() {
+async fn agent_registers_again_exactly_once_after_node_is_forgotten() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
-    let toy = Toy::start(&script);
-    let agent = start(&[&toy], AgentConfig::new("n1"), Clock::system());
-    script.until("a beat", |state| !state.heartbeats.is_empty()).await;
+    let mock = MockReplica::start(&script);
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
+    script.until("a heartbeat", |state| !state.heartbeats.is_empty()).await;
     script.lock().nodes.clear();
-    let beats = script.lock().heartbeats.len();
-    script.until("a beat of the node anew", |state| state.heartbeats.len() > beats).await;
+    let heartbeats_seen = script.lock().heartbeats.len();
+    script
+        .until("a heartbeat after registering again", |state| {
+            state.heartbeats.len() > heartbeats_seen
+        })
+        .await;
     Clock::system().sleep(Duration::from_millis(1_200)).await;
     agent.end().await;
     assert_eq!(script.lock().registrations.len(), 2);
 }
 
-/// Without it a node would keep a wrong token to itself and look like one that is down.
 #[tokio::test]
-async fn ends_when_it_may_not_register_and_waits_for_all_else() {
+async fn agent_exits_on_auth_error_and_retries_other_registration_errors() {
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let refused = Status::unauthenticated("wrong token");
-    script.lock().errors.push_back((toy.address.clone(), refused));
-    let agent = start(&[&toy], AgentConfig::new("n1"), Clock::system());
+    script.lock().errors.push_back((mock.address.clone(), refused));
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
     let error = agent.task.await.unwrap().unwrap_err();
     assert!(error.to_string().contains("wrong token"), "{error}");
     let busy = Status::failed_precondition("the instance is terminating");
-    script.lock().errors.push_back((toy.address.clone(), busy));
-    let agent = start(&[&toy], AgentConfig::new("n1"), Clock::system());
+    script.lock().errors.push_back((mock.address.clone(), busy));
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
     script.until("a registration", |state| !state.registrations.is_empty()).await;
     agent.end().await;
-    let nameless = start(&[&toy], AgentConfig::new(""), Clock::system());
+    let nameless = start(&[&mock], AgentConfig::new(""), Clock::system());
     assert!(matches!(nameless.task.await.unwrap(), Err(AgentError::NoNodeId)));
 }
 
-/// Without it a lost acknowledgement would run a diagnostic, or something worse, a second time.
 #[tokio::test]
-async fn a_command_delivered_twice_runs_once() {
+async fn redelivered_command_runs_once() {
     let directory = tempfile::tempdir().unwrap();
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     script.lock().lose_acknowledgements = 1;
     script.lock().commands =
         vec![command("c1", NodeCommandType::RunDiagnostic), command("c2", NodeCommandType::Cordon)];
     let config =
         AgentConfig { diagnostics: [counting(&directory)].into(), ..AgentConfig::new("n1") };
-    let agent = start(&[&toy], config, Clock::system());
+    let agent = start(&[&mock], config, Clock::system());
     script.until("both acknowledged", |state| state.acknowledged.len() == 2).await;
     agent.end().await;
     assert_eq!(runs(&directory), 1);
@@ -201,12 +202,11 @@ async fn a_command_delivered_twice_runs_once() {
     assert!(error.contains("control plane"), "{error}");
 }
 
-/// Without it a restart between execution and acknowledgement would run the command again.
 #[tokio::test]
-async fn a_restarted_agent_answers_from_its_state_directory() {
+async fn restarted_agent_acknowledges_stored_result_without_rerunning() {
     let directory = tempfile::tempdir().unwrap();
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     script.lock().commands = vec![command("c1", NodeCommandType::RunDiagnostic)];
     script.lock().lose_acknowledgements = usize::MAX;
     let config = AgentConfig {
@@ -214,32 +214,32 @@ async fn a_restarted_agent_answers_from_its_state_directory() {
         state_dir: Some(directory.path().join("state")),
         ..AgentConfig::new("n1")
     };
-    let agent = start(&[&toy], config.clone(), Clock::system());
+    let agent = start(&[&mock], config.clone(), Clock::system());
     script.until("an acknowledgement lost", |state| state.lose_acknowledgements < usize::MAX).await;
     agent.end().await;
     script.lock().lose_acknowledgements = 0;
-    let agent = start(&[&toy], config, Clock::system());
+    let agent = start(&[&mock], config, Clock::system());
     script.until("acknowledged", |state| state.acknowledged.len() == 1).await;
     agent.end().await;
     assert_eq!(runs(&directory), 1);
     assert_eq!(script.lock().acknowledged[0].2, "counted\n");
 }
 
-/// Without it whoever may issue commands could start any program on every node.
+/// Permission to issue commands must not allow running arbitrary programs on nodes.
 #[tokio::test]
-async fn only_allowed_diagnostics_run() {
+async fn agent_rejects_diagnostics_that_are_not_configured() {
     let directory = tempfile::tempdir().unwrap();
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     script.lock().commands = vec![command("c1", NodeCommandType::RunDiagnostic)];
-    let agent = start(&[&toy], AgentConfig::new("n1"), Clock::system());
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
     script.until("refused", |state| state.acknowledged.len() == 1).await;
     agent.end().await;
     let (_, other) = counting(&directory);
     script.lock().commands = vec![command("c2", NodeCommandType::RunDiagnostic)];
     let config =
         AgentConfig { diagnostics: [("other".to_owned(), other)].into(), ..AgentConfig::new("n1") };
-    let agent = start(&[&toy], config, Clock::system());
+    let agent = start(&[&mock], config, Clock::system());
     script.until("refused", |state| state.acknowledged.len() == 2).await;
     agent.end().await;
     assert_eq!(runs(&directory), 0);
@@ -248,13 +248,12 @@ async fn only_allowed_diagnostics_run() {
     assert!(state.acknowledged[1].3.contains("other"));
 }
 
-/// Without it a node that is to go would keep beating, or go without saying so.
 #[tokio::test]
-async fn terminate_is_acknowledged_and_ends_the_agent() {
+async fn terminate_command_is_acknowledged_and_stops_the_agent() {
     let script = Script::new();
-    let toy = Toy::start(&script);
-    let agent = start(&[&toy], AgentConfig::new("n1"), Clock::system());
-    script.until("a beat", |state| !state.heartbeats.is_empty()).await;
+    let mock = MockReplica::start(&script);
+    let agent = start(&[&mock], AgentConfig::new("n1"), Clock::system());
+    script.until("a heartbeat", |state| !state.heartbeats.is_empty()).await;
     script.lock().commands = vec![command("c1", NodeCommandType::Terminate)];
     script.queued.notify_waiters();
     let ended = Clock::system().timeout(Duration::from_secs(10), agent.task).await;
@@ -263,19 +262,22 @@ async fn terminate_is_acknowledged_and_ends_the_agent() {
     assert_eq!(script.lock().acknowledged[0].1, i32::from(CommandResult::Succeeded));
 }
 
-/// Without it the death of an agent's replica would be the loss of its node.
 #[tokio::test]
-async fn beats_go_on_through_another_replica() {
+async fn heartbeats_fail_over_to_another_replica() {
     let script = Script::new();
     script.lock().heartbeat_interval = 1;
-    let mut toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
-    let agent = start(&toys.iter().collect::<Vec<_>>(), AgentConfig::new("n1"), Clock::system());
-    script.until("a beat", |state| !state.heartbeats.is_empty()).await;
+    let mut mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
+    let agent = start(&mocks.iter().collect::<Vec<_>>(), AgentConfig::new("n1"), Clock::system());
+    script.until("a heartbeat", |state| !state.heartbeats.is_empty()).await;
     let home = script.lock().calls[0].replica.clone();
-    let index = toys.iter().position(|toy| toy.address == home).unwrap();
-    toys.remove(index).kill();
-    let beats = script.lock().heartbeats.len();
-    script.until("beats elsewhere", |state| state.heartbeats.len() >= beats + 2).await;
+    let index = mocks.iter().position(|mock| mock.address == home).unwrap();
+    mocks.remove(index).kill();
+    let heartbeats_seen = script.lock().heartbeats.len();
+    script
+        .until("heartbeats at another replica", |state| {
+            state.heartbeats.len() >= heartbeats_seen + 2
+        })
+        .await;
     agent.end().await;
     assert_eq!(script.lock().registrations.len(), 1);
 }

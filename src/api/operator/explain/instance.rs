@@ -5,7 +5,7 @@ use tonic::Status;
 
 use super::{finding, when};
 
-/// Why an instance is in the state that it is in, and what it waits for.
+/// Explains an instance's state and what it is waiting for.
 pub(super) fn explain(
     fleet: &FleetState,
     id: &str,
@@ -19,36 +19,37 @@ pub(super) fn explain(
     let since = when(instance.state_since, now);
     let summary = format!("{} ({since}): {}", instance.state, instance.status_message);
     let machine = instance.provider_ref.as_ref().map_or_else(
-        || format!("none is known; ordered of {}", instance.provider),
-        |reference| format!("{reference} of {}", instance.provider),
+        || format!("not known yet; requested from {}", instance.provider),
+        |reference| format!("{reference} at {}", instance.provider),
     );
     let place =
         format!("{} in {:?} {:?}", instance.instance_type, &*instance.region, &*instance.zone);
     let mut findings = vec![
         finding("waits for", waits_for(fleet, instance, now)),
         finding("machine", machine),
-        finding("place", place),
+        finding("location", place),
         finding("pool", instance.pool.as_str()),
-        finding("ordered", when(instance.created_at, now)),
+        finding("requested", when(instance.created_at, now)),
     ];
     let launch_timeout_ms = fleet.settings().launch_timeout_ms;
     if instance.state == InstanceState::Provisioning
         && instance.created_at.plus_ms(launch_timeout_ms) <= now
     {
-        let timeout = format!("longer than launch_timeout, {} s", launch_timeout_ms / 1_000);
-        findings.push(finding("unanswered", timeout));
+        let timeout =
+            format!("pending for longer than launch_timeout ({} s)", launch_timeout_ms / 1_000);
+        findings.push(finding("overdue", timeout));
     }
     if let Some(node) = fleet.node_of_instance(instance.id.as_str()) {
         findings.push(finding("node", format!("{}, {}", node.id, node.administrative)));
     }
     if let Some(old) = &instance.replaces {
-        findings.push(finding("takes the place of", old.as_str()));
+        findings.push(finding("replaces", old.as_str()));
     }
     if let Some(new) = &instance.replaced_by {
-        findings.push(finding("is replaced by", new.as_str()));
+        findings.push(finding("replaced by", new.as_str()));
     }
     if instance.price_per_hour > 0.0 {
-        let price = format!("{} US dollars an hour", instance.price_per_hour);
+        let price = format!("{} US dollars per hour", instance.price_per_hour);
         findings.push(finding("price", price));
     }
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })
@@ -61,25 +62,27 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             let held = pool.map_or("", |pool| &*pool.held_reason);
             let because = if held.is_empty() { String::new() } else { format!(" ({held})") };
             format!(
-                "an answer of the provider; it is asked under the same key until it has come{because}"
+                "the provider's response; the launch request is retried with the same \
+                 idempotency key{because}"
             )
         }
         InstanceState::PendingRegistration if set_up_of(fleet, instance).is_some() => {
-            "its set-up over SSH, and then its agent to register; each command and wait has its own limit"
+            "setup over SSH, and then its agent to register; each step has its own timeout"
                 .to_owned()
         }
         InstanceState::PendingRegistration => registration(fleet, instance, now),
         InstanceState::Running => "nothing".to_owned(),
         InstanceState::Terminating => {
-            "the provider to say that the machine is gone; it is asked again and again".to_owned()
+            "the provider to confirm the termination; the request is repeated until it does"
+                .to_owned()
         }
         InstanceState::Failed if instance.may_have_machine() => {
-            "its machine to be given back".to_owned()
+            "its machine to be terminated".to_owned()
         }
         InstanceState::Failed | InstanceState::Terminated => {
             let retain_ms = fleet.settings().retain_terminated_ms;
             let dropped = instance.state_since.plus_ms(retain_ms);
-            format!("nothing; the record is dropped {}", when(dropped, now))
+            format!("nothing; the record is deleted {}", when(dropped, now))
         }
     }
 }
@@ -88,11 +91,12 @@ fn registration(fleet: &FleetState, instance: &Instance, now: LogTime) -> String
     let timeout_ms = fleet.settings().registration_timeout_ms;
     if let Some(booted) = instance.booted_at {
         let deadline = when(booted.plus_ms(timeout_ms), now);
-        return format!("its agent to register; registration_timeout ends {deadline}");
+        return format!("its agent to register; registration_timeout expires {deadline}");
     }
     let deadline = when(instance.state_since.plus_ms(fleet.boot_timeout_ms(instance)), now);
     format!(
-        "its agent to register, within {} s of the provider reporting it as running; boot_timeout ends {deadline}",
+        "its agent to register, within {} s of the provider reporting it as running; \
+         boot_timeout expires {deadline}",
         timeout_ms / 1_000
     )
 }

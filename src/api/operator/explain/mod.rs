@@ -1,4 +1,5 @@
-//! Why a pool, a node or an instance is as it is, from the records alone: any replica can say.
+//! Explains the state of a pool, node or instance. Uses only replicated state, so any replica can
+//! respond.
 
 mod instance;
 mod node;
@@ -14,10 +15,10 @@ pub(super) use repair::next as next_repair;
 use super::list_events::concerns;
 use crate::call::{Answer, Call};
 
-/// Events of the journal in an answer at most.
+/// The maximum number of events in an explanation.
 const MAX_EVENTS: usize = 20;
 
-/// Explains one subject.
+/// Explains the pool, node or instance named in the request.
 pub(crate) async fn explain(
     call: Call,
     request: ExplainRequest,
@@ -31,7 +32,7 @@ pub(crate) async fn explain(
         "node" => node::explain(fleet, id, now),
         "instance" => instance::explain(fleet, id, now),
         _ => Err(Status::invalid_argument(format!(
-            "{:?} is no subject; give pool/NAME, node/ID or instance/ID",
+            "{:?} is not a valid subject; use pool/NAME, node/ID or instance/ID",
             request.subject
         ))),
     }?;
@@ -40,7 +41,7 @@ pub(crate) async fn explain(
     Ok(Answer { message, index: view.index })
 }
 
-/// The newest events about `subject`, oldest first.
+/// Returns the latest events about `subject`, oldest first.
 fn newest_events(fleet: &FleetState, subject: &str, scope: &Scope) -> Vec<FleetEvent> {
     let all = fleet.events_since(0, usize::MAX);
     let all = all.filter(|event| scope.has(&event.pool) && concerns(event, subject));
@@ -53,13 +54,13 @@ fn finding(topic: &str, text: impl Into<String>) -> Finding {
     Finding { topic: topic.to_owned(), text: text.into() }
 }
 
-/// The breakers among those that are open or overridden.
+/// Returns a finding for each breaker in `keys` that is open or overridden.
 fn breakers(
     fleet: &FleetState,
     keys: impl IntoIterator<Item = BreakerKey>,
     now: LogTime,
 ) -> Vec<Finding> {
-    let told = keys.into_iter().filter_map(|key| {
+    let findings = keys.into_iter().filter_map(|key| {
         let breaker = fleet.breaker(&key)?;
         let forced = breaker.force(now);
         let word = match (breaker.is_open(now), forced.is_some()) {
@@ -71,9 +72,9 @@ fn breakers(
         let since = breaker.open_since(now).map(|at| format!(", {}", when(at, now)));
         let until = forced.map(|forced| format!(", until {}", when(forced.until, now)));
         let calm = breaker.opening.as_ref().and_then(|opening| opening.calm_since);
-        let calm = calm.map(|at| format!("; calm since {}", when(at, now)));
+        let calm = calm.map(|at| format!("; failure rate low since {}", when(at, now)));
         let text = format!(
-            "losses and replacements are {word} {key}{}{}: {}{}",
+            "replacements and marking nodes as lost are {word} {key}{}{}: {}{}",
             since.unwrap_or_default(),
             until.unwrap_or_default(),
             breaker.reason(now),
@@ -81,10 +82,10 @@ fn breakers(
         );
         Some(finding("breaker", text))
     });
-    told.collect()
+    findings.collect()
 }
 
-/// `40 s ago` or `in 40 s`.
+/// Formats a time relative to `now`, such as `40 s ago` or `in 40 s`.
 fn when(at: LogTime, now: LogTime) -> String {
     let (at, now) = (at.as_ms(), now.as_ms());
     match at > now {

@@ -5,7 +5,7 @@ use tonic::Status;
 use super::{breakers, finding, repair, when};
 use crate::{agent::gpu_driver, call::unknown_node};
 
-/// Why a node has the status that it has.
+/// Explains a node's status.
 pub(super) fn explain(
     fleet: &FleetState,
     id: &str,
@@ -14,7 +14,7 @@ pub(super) fn explain(
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
     let status = word(node.status().as_str_name(), "NODE_STATUS_");
     let why = match node.reason() {
-        "" => "nothing is wrong with it",
+        "" => "nothing is wrong with the node",
         reason => reason,
     };
     let mut findings = vec![
@@ -24,7 +24,7 @@ pub(super) fn explain(
     ];
     if let Some(word) = &node.scheduler {
         let held = (!word.cordoned_by_others.is_empty())
-            .then(|| format!("cordoned there: {}", word.cordoned_by_others));
+            .then(|| format!("cordoned in the scheduler: {}", word.cordoned_by_others));
         let waits = (!word.waits_for.is_empty()).then(|| format!("still has {}", word.waits_for));
         let text: Vec<String> = held.into_iter().chain(waits).collect();
         if !text.is_empty() {
@@ -36,9 +36,9 @@ pub(super) fn explain(
     findings.extend(
         alerts.map(|alert| finding("alert", format!("{}: {}", when(alert.since, now), alert.text))),
     );
-    // What an operator asked for is told already.
+    // An event that an operator requested is skipped, because the health finding already shows it.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
-    findings.extend(event.map(|event| finding("event", decided_on(event))));
+    findings.extend(event.map(|event| finding("event", describe_event(event))));
     findings.extend(node.health.also.iter().map(|also| {
         let at = when(also.at, now);
         finding("also unhealthy", format!("by {} {at}: {}", also.rule, also.reason))
@@ -79,7 +79,7 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let mut text = word(health.verdict.as_str_name(), "HEALTH_STATUS_");
     if !health.rule.is_empty() {
         text += &match health.verdict {
-            // A good report does not lift the verdict.
+            // A healthy report does not clear a latched unhealthy verdict.
             HealthStatus::Healthy => format!(" by its last report, unhealthy by {}", health.rule),
             _ => format!(" by {}", health.rule),
         };
@@ -95,14 +95,16 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
             "; it is cleared when the driver runs, and no further report counts before {end}"
         ),
         Some(_) => "; it is cleared when the driver runs".to_owned(),
-        None => "; stands until an operator uncordons it".to_owned(),
+        None => "; remains until an operator uncordons the node".to_owned(),
     };
     text += &format!(", {} reports", health.unhealthy_reports);
     let spec = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
     text += &match spec {
         Some(_) if fleet.repair(node).is_some() => String::new(),
-        Some(spec) if spec.auto_replace => format!(" of {} to be replaced", spec.unhealthy_after),
-        Some(_) | None => "; nobody replaces it".to_owned(),
+        Some(spec) if spec.auto_replace => {
+            format!(" of {} needed for replacement", spec.unhealthy_after)
+        }
+        Some(_) | None => "; it is not replaced automatically".to_owned(),
     };
     if let Some(at) = health.unhealthy_event_at {
         text += &format!(", the first unhealthy event {}", when(at, now));
@@ -110,8 +112,8 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     text
 }
 
-/// The event that decided on its health.
-fn decided_on(event: &DecidingEvent) -> String {
+/// Describes the event that determined a node's health verdict.
+fn describe_event(event: &DecidingEvent) -> String {
     let mut text = match event.event_type() {
         HealthEventType::Unknown => "event".to_owned(),
         kind => word(kind.as_str_name(), "HEALTH_EVENT_TYPE_"),
@@ -120,7 +122,7 @@ fn decided_on(event: &DecidingEvent) -> String {
         text += &format!(" {}", event.code);
     }
     if event.gpu_index >= 0 {
-        text += &format!(" of GPU {}", event.gpu_index);
+        text += &format!(" on GPU {}", event.gpu_index);
     }
     if !event.gpu_uuid.is_empty() {
         text += &format!(" ({})", event.gpu_uuid);
@@ -137,40 +139,42 @@ fn decided_on(event: &DecidingEvent) -> String {
     text
 }
 
-/// What rules over a window see of it.
+/// Summarizes the node's retained health events, which rules with time windows evaluate.
 fn history(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
     let history = fleet.history(node.id.as_str())?;
     let last = history.events().last()?;
     let count = history.events().len();
     Some(finding(
         "history",
-        format!("{count} health events remembered, the last {}", when(last.at, now)),
+        format!("{count} health events retained, the last {}", when(last.at, now)),
     ))
 }
 
 fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let seen = fleet.last_seen(node.number).map(|seen| when(seen.at, now));
-    let seen = seen.map_or("never heard".to_owned(), |ago| format!("in the log last heard {ago}"));
+    let seen = seen
+        .map_or("no heartbeat recorded".to_owned(), |ago| format!("last recorded heartbeat {ago}"));
     match &node.liveness {
-        Liveness::Beating => format!("beating; {seen}"),
+        Liveness::Beating => format!("sending heartbeats; {seen}"),
         Liveness::Lost(loss) => format!("lost {}: {}; {seen}", when(loss.at, now), loss.reason),
     }
 }
 
-/// Why a node runs on no instance.
+/// Explains why a node is not linked to an instance.
 fn unjoined(fleet: &FleetState, node: &Node) -> String {
     let providers = fleet.spec().map_or(&[][..], |spec| &spec.providers).iter();
     let has_machine = |name: &&str| {
         let instance = fleet.instance_by_ref(name, node.id.as_str());
         instance.is_some_and(|one| one.may_have_machine())
     };
-    let sellers: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
-    if sellers.is_empty() {
+    let owners: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
+    if owners.is_empty() {
         return "none: it is a standalone node, which matches no instance record".to_owned();
     }
     format!(
-        "none, although {} sold a machine of that id: the agent names the provider {:?}; start it with --provider",
-        sellers.join(" and "),
+        "none, although a machine with this id was launched at {}: the agent reports the \
+         provider {:?}; start it with --provider",
+        owners.join(" and "),
         &*node.provider
     )
 }
@@ -183,7 +187,7 @@ fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
     let text = format!("{id} of pool {}, {}", instance.pool, instance.state);
     let mut findings = vec![finding("instance", text)];
     if let Some(by) = instance.replaced_by.as_ref().filter(|_| instance.is_being_replaced()) {
-        findings.push(finding("replacement", format!("{by} takes its place once it runs")));
+        findings.push(finding("replacement", format!("{by} replaces it once it is running")));
     }
     findings
 }
@@ -201,9 +205,8 @@ mod tests {
 
     use super::*;
 
-    /// Without it a node that is out of service would be called healthy by the very rule that took it out.
     #[tokio::test(flavor = "current_thread")]
-    async fn a_good_report_does_not_hide_the_verdict_that_stands() {
+    async fn explanation_shows_latched_verdict_after_a_healthy_report() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();
@@ -224,7 +227,7 @@ mod tests {
         let explained = explain(&store.view().fleet, "n", now).unwrap();
         let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
         let expected =
-            "healthy by its last report, unhealthy by fatal-xid; stands until an operator";
+            "healthy by its last report, unhealthy by fatal-xid; remains until an operator";
         assert!(health.text.starts_with(expected), "{}", health.text);
     }
 }

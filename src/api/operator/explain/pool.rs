@@ -10,10 +10,10 @@ use tonic::Status;
 use super::{breakers, finding, when};
 use crate::operator::get_pool::pool_info;
 
-/// Machines that are named which have work left.
-const DRAINS: usize = 10;
+/// The maximum number of draining nodes that are listed.
+const MAX_DRAINS: usize = 10;
 
-/// Why a pool has the size and the target that it has.
+/// Explains a pool's size and target.
 pub(super) fn explain(
     fleet: &FleetState,
     name: &str,
@@ -21,7 +21,7 @@ pub(super) fn explain(
     now: LogTime,
 ) -> Result<ExplainResponse, Status> {
     let Some((pool, spec)) = fleet.pool(name).zip(fleet.pool_spec(name)) else {
-        // The same words as for reading it.
+        // This returns the same not-found error as `GetPool`.
         return pool_info(fleet, name).map(|_| ExplainResponse::default());
     };
     let counts = fleet.pool_counts(name);
@@ -60,7 +60,8 @@ pub(super) fn explain(
     })
 }
 
-/// The fleet's breaker, the pool's, and those of its nodes' zones, as far as any has a record.
+/// Returns the keys of the fleet breaker and the pool's breaker. If any breaker has a record, also
+/// returns those of the zones of the pool's nodes.
 fn breakers_of(fleet: &FleetState, pool: &str) -> Vec<BreakerKey> {
     let mut keys = vec![BreakerKey::fleet(), BreakerKey::pool(pool)];
     if fleet.breakers().next().is_some() {
@@ -70,7 +71,7 @@ fn breakers_of(fleet: &FleetState, pool: &str) -> Vec<BreakerKey> {
     keys
 }
 
-/// What weighs most, in one sentence.
+/// Summarizes the pool's size, its target and the main reason for them in one sentence.
 fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> String {
     let counts = fleet.pool_counts(&spec.name);
     let (size, target) = (counts.size(), fleet.wanted_size(pool));
@@ -78,17 +79,17 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     let why = if spec.retiring {
         removal(fleet, pool, counts)
     } else if fleet.adoption().is_some() {
-        "the fleet is in adopt mode: nothing is bought or given back".to_owned()
+        "the fleet is in adopt mode: no instances are launched or terminated".to_owned()
     } else if pool.paused {
         "an operator paused the pool".to_owned()
     } else if size < target && !pool.held_reason.is_empty() {
-        format!("nothing is bought: {}", pool.held_reason)
+        format!("launches are paused: {}", pool.held_reason)
     } else if size < target {
-        format!("{} more are being ordered", target - size)
+        format!("launching {} more", target - size)
     } else if size > target {
-        format!("{} are to be given back", size - target)
+        format!("{} will be terminated", size - target)
     } else if held.is_some() {
-        format!("set by hand; {}", pool.reason)
+        format!("set manually; {}", pool.reason)
     } else {
         pool.reason.to_string()
     };
@@ -99,17 +100,17 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     format!("size {size}, target {target} (within {} to {}): {why}", spec.min_nodes, spec.max_nodes)
 }
 
-/// What a pool that is on its way out waits for.
+/// Describes the progress of a pool's removal.
 fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     let left = counts.occupancy();
     let waits = if fleet.adoption().is_some() {
-        "while the fleet is in adopt mode nothing is given back"
+        "nothing is terminated while the fleet is in adopt mode"
     } else if pool.paused {
         "an operator paused it"
     } else if left == 0 {
-        "it goes now"
+        "the removal is about to complete"
     } else {
-        "they are drained and given back first"
+        "they are drained and terminated first"
     };
     format!("it is being removed, {left} machines are left: {waits}")
 }
@@ -120,7 +121,7 @@ fn target(pool: &Pool, now: LogTime) -> String {
             format!("{}: {} ({}, {})", pool.target, last.reason, last.cause, ago(last, now))
         }
         Some(last) => format!(
-            "{}: {}; its strategy said {}: {} ({})",
+            "{}: {}; autoscaler decision {}: {} ({})",
             pool.target,
             pool.reason,
             ago(last, now),
@@ -138,60 +139,68 @@ fn ago(last: &LastDecision, now: LogTime) -> String {
 fn gates(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
     let mut findings = Vec::new();
     if spec.retiring {
-        let text = "no file has it any more; it takes part again if one that has it is applied";
+        let text = "the pool was removed from the configuration; apply a configuration that contains it \
+             to cancel the removal";
         findings.push(finding("removal", text));
     }
     if pool.paused {
-        findings.push(finding("paused", "`navarch pool resume` lets it go on"));
+        findings.push(finding("paused", "`navarch pool resume` resumes the pool"));
     }
     if let Some(until) = pool.hold_until.filter(|until| *until > now) {
-        let text =
-            format!("the strategy keeps off until {} ({})", until.to_timestamp(), when(until, now));
-        findings.push(finding("set by hand", text));
+        let text = format!(
+            "autoscaling is suspended until {} ({})",
+            until.to_timestamp(),
+            when(until, now)
+        );
+        findings.push(finding("manual target", text));
     }
     findings.extend(cooldowns(pool.cooldown, now));
     findings
 }
 
-/// What still cools down: one finding, or one each way where they differ.
+/// Returns the active cooldowns: one finding, or one per direction if they differ.
 fn cooldowns(cooldown: Cooldown, now: LogTime) -> Vec<Finding> {
     let ways = if cooldown.is_common() {
         vec![("scaling", cooldown.up)]
     } else {
         vec![("scaling up", cooldown.up), ("scaling down", cooldown.down)]
     };
-    let tell = |(way, until): (&str, Option<LogTime>)| {
+    let to_finding = |(way, until): (&str, Option<LogTime>)| {
         let until = until.filter(|until| *until > now)?;
         let at = until.to_timestamp();
         let text = format!("no {way} by load before {at} ({})", when(until, now));
         Some(finding("cooldown", text))
     };
-    ways.into_iter().filter_map(tell).collect()
+    ways.into_iter().filter_map(to_finding).collect()
 }
 
 fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) -> Vec<Finding> {
     let mut text = format!(
-        "{}: {} running, {} booting, {} on order",
+        "{}: {} running, {} booting, {} provisioning",
         counts.size(),
         counts.running,
         counts.pending_registration,
         counts.provisioning
     );
     if counts.being_replaced > 0 {
-        text += &format!("; {} of them count with their replacements", counts.being_replaced);
+        text += &format!(
+            "; {} being replaced, each counted as one with its replacement",
+            counts.being_replaced
+        );
     }
     let mut findings = vec![finding("size", text)];
     let occupancy = counts.occupancy();
-    let more = if occupancy >= spec.max_nodes { ", its maximum" } else { "" };
+    let more = if occupancy >= spec.max_nodes { ", the pool's maximum" } else { "" };
     let text = format!(
-        "{occupancy} machines are not known to be gone{more} ({} terminating, {} failed with a machine)",
+        "{occupancy} machines are not confirmed terminated{more} ({} terminating, {} failed with \
+         a machine)",
         counts.terminating, counts.failed_with_machine
     );
     findings.push(finding("occupancy", text));
     if !pool.held_reason.is_empty() {
-        findings.push(finding("purchases", format!("held: {}", pool.held_reason)));
+        findings.push(finding("launches", format!("paused: {}", pool.held_reason)));
     }
-    let unhealthy = fleet.nodes_wanting_attention().filter(|node| {
+    let unhealthy = fleet.inactive_nodes().filter(|node| {
         node.pool.as_ref() == Some(&pool.name)
             && !node.is_gone()
             && (node.health.latched || node.is_lost())
@@ -204,13 +213,13 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
     findings
 }
 
-/// Machines that were ordered by an earlier configuration.
+/// Reports instances that were launched with an earlier configuration.
 fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
     let drifted = drifted(fleet, spec);
     let first = drifted.first()?;
     let text = format!(
-        "{} of its machines are not what the configuration asks for now, the first is {} ({}); `navarch instance terminate \
-         ID` has one replaced",
+        "{} of the pool's instances differ from the current configuration, starting with {} \
+         ({}); replace one with `navarch instance terminate ID`",
         drifted.len(),
         first.id,
         first.launch_place()
@@ -218,98 +227,101 @@ fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
     Some(finding("drift", text))
 }
 
-/// Places where machines never served, and what a person can look at.
+/// Reports locations where instances never became ready, with troubleshooting hints.
 fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
     let settings = fleet.settings();
     let full = fleet.node_count() >= settings.max_registered_nodes as usize;
-    let look = if full {
+    let hint = if full {
         "no more nodes may register: raise server.max_registered_nodes, or forget nodes that are gone"
     } else {
-        "if the machine booted, look at its image, its agent's log, the agent's token and the firewall"
+        "if the machine booted, check its image, the agent's log, the agent's token and the \
+         firewall"
     };
-    let tell = |failures: &LaunchFailures| {
+    let to_finding = |failures: &LaunchFailures| {
         let LaunchFailures { place, until, last, reason, .. } = failures;
         let machines = failures.in_a_row();
         let next = if *until > now {
-            format!("the next is ordered {}", when(*until, now))
+            format!("the next launch is {}", when(*until, now))
         } else {
-            "a single one is tried now".to_owned()
+            "trying a single instance now".to_owned()
         };
         let text = format!(
-            "{machines} never served ({place}); {next}; the last, {last}: {reason}; {look}; \
-             `navarch pool retry {}` tries at once",
+            "{machines} never became ready ({place}); {next}; the last, {last}: {reason}; \
+             {hint}; `navarch pool retry {}` retries immediately",
             pool.name
         );
         finding("launches", text)
     };
-    pool.launch_failures.iter().map(tell).collect()
+    pool.launch_failures.iter().map(to_finding).collect()
 }
 
-/// Machines that are to go and still have work.
+/// Reports draining nodes that still have work.
 fn drains(fleet: &FleetState, spec: &PoolSpec) -> Vec<Finding> {
     let waiting = fleet.nodes_in_pool(&spec.name).filter_map(|node| {
         let word = node.scheduler.as_ref().filter(|word| !word.waits_for.is_empty())?;
         Some(finding("drain", format!("{} waits for {}", node.id, word.waits_for)))
     });
-    waiting.take(DRAINS).collect()
+    waiting.take(MAX_DRAINS).collect()
 }
 
-/// Places of the pool that are left alone after refusals.
+/// Reports the pool's locations that are in backoff after a provider refused a launch.
 fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec<Finding> {
     let of_pool = |name: &str| spec.providers.iter().any(|entry| entry.name == name);
     let open = fleet
         .backoffs()
         .filter(|(key, backoff)| of_pool(key.provider.as_str()) && backoff.until > now);
     open.map(|(key, backoff)| {
-        let said = fleet.last_refusal(key).map(|words| format!("; it said: {words}"));
+        let provider_message =
+            fleet.last_refusal(key).map(|words| format!("; provider message: {words}"));
         let times = match backoff.failures {
             1 => "once".to_owned(),
             failures => format!("{failures} times in a row"),
         };
         let text = format!(
-            "{} did not sell {key}, {times}; asked again {}, or at once after `navarch pool retry {}`{}",
+            "{} had no capacity for {key}, {times}; retrying {}, or immediately after `navarch \
+             pool retry {}`{}",
             key.provider,
             when(backoff.until, now),
             spec.name,
-            said.unwrap_or_default()
+            provider_message.unwrap_or_default()
         );
         finding("capacity", text)
     })
     .collect()
 }
 
-/// Who decides, where that is not the configured strategy alone: an own autoscaler of some replica's program.
+/// Reports whether a custom autoscaler manages the pool on this replica, or made the last decision.
 fn autoscaler(pool: &Pool, autoscalers: &Autoscalers) -> Option<Finding> {
-    let here = autoscalers.own_name(pool.name.as_str());
+    let here = autoscalers.custom_name(pool.name.as_str());
     let last = pool.decision.as_ref().map(|last| Autoscalers::author(&last.reason));
     let text = match (here, last) {
         (None, None | Some(None)) => return None,
-        (Some(here), Some(Some(last))) if here == last => format!("{here}, of this program"),
-        (Some(here), None) => format!("{here}, of this program, which has decided nothing yet"),
+        (Some(here), Some(Some(last))) if here == last => format!("{here} (custom)"),
+        (Some(here), None) => format!("{here} (custom), which has made no decision yet"),
         (Some(here), Some(None)) => {
-            format!("{here} of this program; the last decision was the configured strategy's")
+            format!("{here} (custom); the last decision was made by the configured strategy")
         }
         (here, Some(Some(last))) => format!(
-            "{last} made the last decision, of the program that led then; this replica's program has {} for \
-             the pool, so it is not made again here",
-            here.unwrap_or("no autoscaler of its own")
+            "{last} made the last decision, on the leader at that time; this replica has {} for \
+             the pool, so it cannot reproduce the decision",
+            here.unwrap_or("no custom autoscaler")
         ),
     };
     Some(finding("autoscaler", text))
 }
 
-/// Whether whoever made the decision makes the same from the same figures; none: that was an autoscaler of
-/// another program than this replica's.
+/// Returns whether the autoscaler repeats its last decision from the same inputs. Returns `None` if
+/// no inputs were recorded or this replica lacks that custom autoscaler.
 fn reproduced(spec: &PoolSpec, last: &LastDecision, autoscalers: &Autoscalers) -> Option<bool> {
     let inputs = last.inputs.as_ref()?;
     let (view, gates) = from_inputs(inputs);
-    let told = inputs.demand.as_ref().zip(spec.autoscaling.as_ref());
-    let autoscaling = told.map(|(demand, strategy)| with_demand(strategy, demand));
+    let recorded = inputs.demand.as_ref().zip(spec.autoscaling.as_ref());
+    let autoscaling = recorded.map(|(demand, strategy)| with_demand(strategy, demand));
     let filled = autoscaling.map(|one| PoolSpec { autoscaling: Some(one), ..spec.clone() });
     let spec = filled.as_ref().unwrap_or(spec);
     let again = match Autoscalers::author(&last.reason) {
         None => Autoscalers::default().plan(spec, &view, gates),
-        author if author == autoscalers.own_name(&spec.name) => {
+        author if author == autoscalers.custom_name(&spec.name) => {
             autoscalers.plan(spec, &view, gates)
         }
         Some(_) => return None,
@@ -319,7 +331,7 @@ fn reproduced(spec: &PoolSpec, last: &LastDecision, autoscalers: &Autoscalers) -
 }
 
 fn inputs(inputs: &DecisionInputs) -> Vec<Finding> {
-    let figure = |value: Option<String>, origin: &str| {
+    let with_origin = |value: Option<String>, origin: &str| {
         let value = value.unwrap_or_else(|| "none".to_owned());
         if origin.is_empty() { value } else { format!("{value} ({origin})") }
     };
@@ -336,11 +348,11 @@ fn inputs(inputs: &DecisionInputs) -> Vec<Finding> {
     ];
     let mut all: Vec<_> =
         plain.map(|(name, value)| finding(name, value.to_string())).into_iter().collect();
-    all.push(finding("utilization", figure(percent, &inputs.utilization_origin)));
+    all.push(finding("utilization", with_origin(percent, &inputs.utilization_origin)));
     all.push(finding("samples", inputs.history.len().to_string()));
-    let pending = figure(count(inputs.pending_jobs), &inputs.pending_jobs_origin);
+    let pending = with_origin(count(inputs.pending_jobs), &inputs.pending_jobs_origin);
     all.push(finding("pending_jobs", pending));
-    let queue = figure(count(inputs.queue_depth), &inputs.queue_depth_origin);
+    let queue = with_origin(count(inputs.queue_depth), &inputs.queue_depth_origin);
     all.push(finding("queue_depth", queue));
     let delay_s = inputs.provisioning_delay_ms / 1_000;
     all.push(finding("provisioning_delay", format!("{delay_s} s")));

@@ -10,7 +10,7 @@ use navarch_store::{
 
 use super::*;
 
-/// A pool `a` of 1 to 3 machines at provider `cloud`.
+/// Returns a fleet with one pool, `a`, of 1 to 3 instances at provider `cloud`.
 fn fleet() -> FleetStore {
     let group = TestGroup::new();
     let (store, _) = group.leading(1);
@@ -38,7 +38,7 @@ fn accept(store: &FleetStore, kind: Kind) {
     propose(store, kind, &Author::caller("operator")).unwrap();
 }
 
-fn order(id: &str) -> Kind {
+fn launch(id: &str) -> Kind {
     Kind::RequestInstance(RequestInstance {
         instance_id: id.to_owned(),
         pool: "a".to_owned(),
@@ -68,15 +68,14 @@ fn scale(target: u32) -> Kind {
     Kind::ScalePool(ScalePool { pool, target, hold_until_ms: u64::MAX, ..Default::default() })
 }
 
-/// Without it an operator would have to guess why a pool is not as large as it should be.
 #[tokio::test(flavor = "current_thread")]
-async fn each_reason_is_told_with_its_figures() {
+async fn explanation_lists_each_reason_that_blocks_scaling() {
     let pool = || "a".to_owned();
     let steps: [(&str, Vec<Kind>, &str); 7] = [
         (
             "held",
-            vec![Kind::HoldPool(HoldPool { pool: pool(), reason: "sold out".to_owned() })],
-            "purchases: held: sold out",
+            vec![Kind::HoldPool(HoldPool { pool: pool(), reason: "out of stock".to_owned() })],
+            "launches: paused: out of stock",
         ),
         (
             "in cooldown",
@@ -86,19 +85,20 @@ async fn each_reason_is_told_with_its_figures() {
         (
             "out of capacity",
             vec![
-                order("i1"),
+                launch("i1"),
                 Kind::FailInstance(FailInstance {
                     instance_id: "i1".to_owned(),
                     kind: FailureKind::Capacity.into(),
                     ..FailInstance::default()
                 }),
             ],
-            "capacity: cloud did not sell h100 in \"eu\", once; asked again in 30 s, or at once after `navarch pool retry a`",
+            "capacity: cloud had no capacity for h100 in \"eu\", once; retrying in 30 s, or \
+             immediately after `navarch pool retry a`",
         ),
         (
             "at its maximum",
-            ["i1", "i2", "i3"].map(order).to_vec(),
-            "occupancy: 3 machines are not known to be gone, its maximum",
+            ["i1", "i2", "i3"].map(launch).to_vec(),
+            "occupancy: 3 machines are not confirmed terminated, the pool's maximum",
         ),
         (
             "stopped by the breaker",
@@ -108,7 +108,7 @@ async fn each_reason_is_told_with_its_figures() {
             })],
             "replacement: more than 55 %",
         ),
-        ("set by hand", vec![scale(2)], "set by hand: the strategy keeps off until"),
+        ("manual target", vec![scale(2)], "manual target: autoscaling is suspended until"),
         (
             "paused",
             vec![Kind::PausePool(PausePool { pool: pool(), paused: true, ..Default::default() })],
@@ -122,15 +122,14 @@ async fn each_reason_is_told_with_its_figures() {
         }
         let now = LogTime::from_ms(store.log_time_ms());
         let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
-        let told: Vec<_> =
+        let reported: Vec<_> =
             explained.findings.iter().map(|one| format!("{}: {}", one.topic, one.text)).collect();
-        assert!(told.iter().any(|one| one.starts_with(expected)), "{what}: {told:#?}");
+        assert!(reported.iter().any(|one| one.starts_with(expected)), "{what}: {reported:#?}");
     }
 }
 
-/// Without it nobody would see why nothing is replaced in a pool whose breaker is open.
 #[tokio::test(flavor = "current_thread")]
-async fn an_open_breaker_is_told_with_its_reason() {
+async fn explanation_shows_open_breaker_with_its_reason() {
     let store = fleet();
     accept(
         &store,
@@ -144,16 +143,16 @@ async fn an_open_breaker_is_told_with_its_reason() {
     );
     let now = LogTime::from_ms(store.log_time_ms());
     let explained = explain(&store.view().fleet, "a", &Autoscalers::default(), now).unwrap();
-    let told = explained.findings.iter().find(|one| one.topic == "breaker").unwrap();
-    let expected = "losses and replacements are stopped by the breaker of pool a, 0 s ago: 6 of 9";
-    assert_eq!(told.text, expected);
+    let reported = explained.findings.iter().find(|one| one.topic == "breaker").unwrap();
+    let expected = "replacements and marking nodes as lost are stopped by the breaker of pool a, 0 s ago: 6 \
+         of 9";
+    assert_eq!(reported.text, expected);
 }
 
-/// Without it nobody would see how far a removal is, or what holds it up.
 #[tokio::test(flavor = "current_thread")]
-async fn a_removal_says_what_it_waits_for() {
+async fn explanation_shows_what_a_pool_removal_waits_for() {
     let store = fleet();
-    accept(&store, order("i1"));
+    accept(&store, launch("i1"));
     let mut spec = (**store.view().fleet.spec().unwrap()).clone();
     spec.pools.clear();
     let spec = Some(spec);
@@ -173,15 +172,14 @@ async fn a_removal_says_what_it_waits_for() {
     let summary = || explained().summary;
     assert!(explained().findings.iter().any(|one| one.topic == "removal"));
     let left = "size 1, target 0 (within 0 to 3): it is being removed, 1 machines are left: ";
-    assert_eq!(summary(), format!("{left}they are drained and given back first"));
+    assert_eq!(summary(), format!("{left}they are drained and terminated first"));
     let pool = "a".to_owned();
     accept(&store, Kind::PausePool(PausePool { pool, paused: true, ..Default::default() }));
     assert_eq!(summary(), format!("{left}an operator paused it"));
 }
 
-/// Without it nobody would see which way a pool may not be scaled yet.
 #[test]
-fn each_cooldown_is_told_until_when_it_holds() {
+fn explanation_shows_the_end_of_each_active_cooldown() {
     let (now, at) = (LogTime::from_ms(1_000_000), |ms| LogTime::optional(ms));
     for (up, down, expected) in [
         (1_060_000, 1_060_000, vec!["no scaling by load before 1970-01-01T00:17:40Z (in 60 s)"]),
@@ -200,15 +198,14 @@ fn each_cooldown_is_told_until_when_it_holds() {
         ),
         (0, 0, Vec::new()),
     ] {
-        let told = cooldowns(Cooldown { up: at(up), down: at(down) }, now);
-        let texts: Vec<_> = told.iter().map(|one| one.text.as_str()).collect();
+        let reported = cooldowns(Cooldown { up: at(up), down: at(down) }, now);
+        let texts: Vec<_> = reported.iter().map(|one| one.text.as_str()).collect();
         assert_eq!(texts, expected);
     }
 }
 
-/// Without it a person could take the last decision for what the strategy of today would do.
 #[tokio::test(flavor = "current_thread")]
-async fn a_decision_is_made_again_from_its_inputs() {
+async fn last_scaling_decision_is_reproduced_from_its_inputs() {
     for (cause, expected) in [("steady", true), ("demand", false)] {
         let store = fleet();
         accept(&store, decision(cause, "because", false));
@@ -222,17 +219,15 @@ async fn a_decision_is_made_again_from_its_inputs() {
     assert!(unknown.message().contains("no pool \"b\""), "{unknown:?}");
 }
 
-/// Without it a replica whose program lacks the autoscaler that decided would blame the configured strategy for
-/// what it never said.
 #[tokio::test(flavor = "current_thread")]
-async fn a_decision_of_an_own_autoscaler_is_made_again_where_there_is_one() {
+async fn custom_autoscaler_decision_is_reproduced_only_if_replica_has_it() {
     use std::{collections::BTreeMap, sync::Arc};
 
     use navarch_scaling::{Autoscaler, Decision, Needs, PoolView};
 
-    struct Own(&'static str);
+    struct Custom(&'static str);
 
-    impl Autoscaler for Own {
+    impl Autoscaler for Custom {
         fn name(&self) -> &str {
             self.0
         }
@@ -246,17 +241,22 @@ async fn a_decision_of_an_own_autoscaler_is_made_again_where_there_is_one() {
         }
     }
 
-    let own = |name: &'static str| {
-        let autoscaler: Arc<dyn Autoscaler> = Arc::new(Own(name));
+    let custom = |name: &'static str| {
+        let autoscaler: Arc<dyn Autoscaler> = Arc::new(Custom(name));
         Autoscalers::new(BTreeMap::from([("a".to_owned(), autoscaler)])).unwrap()
     };
     let night = "x-night: as it is: stay at 1";
-    for (decided, here, expected, told) in [
+    for (decided, here, expected, reported) in [
         ("because", Autoscalers::default(), Some(true), None),
-        (night, own("x-night"), Some(true), Some("x-night, of this program")),
-        ("because", own("x-night"), Some(true), Some("the last decision was the configured")),
-        (night, own("x-day"), None, Some("this replica's program has x-day for")),
-        (night, Autoscalers::default(), None, Some("has no autoscaler of its own for")),
+        (night, custom("x-night"), Some(true), Some("x-night (custom)")),
+        (
+            "because",
+            custom("x-night"),
+            Some(true),
+            Some("the last decision was made by the configured"),
+        ),
+        (night, custom("x-day"), None, Some("this replica has x-day for")),
+        (night, Autoscalers::default(), None, Some("has no custom autoscaler for")),
     ] {
         let store = fleet();
         accept(&store, decision("steady", decided, false));
@@ -265,9 +265,9 @@ async fn a_decision_of_an_own_autoscaler_is_made_again_where_there_is_one() {
         assert_eq!(explained.reproduced, expected, "{decided} {here:?}");
         let finding = explained.findings.iter().find(|one| one.topic == "autoscaler");
         let text = finding.map(|one| one.text.as_str());
-        let fits = match (text, told) {
-            (Some(text), Some(told)) => text.contains(told),
-            (text, told) => text == told,
+        let fits = match (text, reported) {
+            (Some(text), Some(reported)) => text.contains(reported),
+            (text, reported) => text == reported,
         };
         assert!(fits, "{decided} {here:?}: {text:?}");
         let pool = crate::operator::get_pool::pool_info(&store.view().fleet, "a").unwrap();
@@ -275,13 +275,12 @@ async fn a_decision_of_an_own_autoscaler_is_made_again_where_there_is_one() {
     }
 }
 
-/// Without it a new instance type in the file would seem to have reached the machines that run.
 #[test]
-fn machines_of_an_earlier_configuration_are_told() {
+fn explanation_reports_instances_that_drifted_from_the_configuration() {
     let store = fleet();
-    accept(&store, order("i-1"));
+    accept(&store, launch("i-1"));
     let fleet = store.view().fleet;
-    let told = |fleet: &FleetState| {
+    let reported = |fleet: &FleetState| {
         let explained =
             explain(fleet, "a", &Autoscalers::default(), LogTime::from_ms(store.log_time_ms()))
                 .unwrap();
@@ -289,14 +288,14 @@ fn machines_of_an_earlier_configuration_are_told() {
         let finding = explained.findings.into_iter().find(|one| one.topic == "drift");
         (drifted, finding.map(|one| one.text))
     };
-    assert_eq!(told(&fleet), (0, None));
+    assert_eq!(reported(&fleet), (0, None));
     let mut spec = (**fleet.spec().unwrap()).clone();
     "h200".clone_into(&mut spec.pools[0].instance_type);
     accept(
         &store,
         Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() }),
     );
-    let text = "1 of its machines are not what the configuration asks for now, the first is i-1 (h100 of cloud in eu); \
-                `navarch instance terminate ID` has one replaced";
-    assert_eq!(told(&store.view().fleet), (1, Some(text.to_owned())));
+    let text = "1 of the pool's instances differ from the current configuration, starting with i-1 \
+         (h100 of cloud in eu); replace one with `navarch instance terminate ID`";
+    assert_eq!(reported(&store.view().fleet), (1, Some(text.to_owned())));
 }

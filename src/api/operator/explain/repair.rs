@@ -6,9 +6,9 @@ use navarch_proto::api::Finding;
 
 use super::{finding, when};
 
-/// What was done for an unhealthy node, and what comes next.
+/// Reports the completed repairs of an unhealthy node and the next one.
 pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
-    let Some(since) = node.health.latched_at.filter(|_| node.stands_unhealthy()) else {
+    let Some(since) = node.health.latched_at.filter(|_| node.has_unhealthy_verdict()) else {
         return Vec::new();
     };
     let commands = fleet.commands_of(node.id.as_str());
@@ -19,12 +19,14 @@ pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     findings
 }
 
-/// Explains a repair that waits because the agent cannot see whether the GPUs are in use.
+/// Explains a repair that is waiting because the agent cannot determine whether the GPUs are in
+/// use.
 fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
     let action = fleet.open_commands_of(node.id.as_str()).find_map(|command| command.repair())?;
     let text = format!(
-        "{} waits until the drain's deadline, because it is unknown whether the GPUs are in use: {}. To finish sooner, check for \
-         jobs and repair the machine by hand, or let the agent list GPU processes. `navarch uncordon {}` cancels the repair",
+        "{} waits until the drain's deadline, because it is unknown whether the GPUs are in use: \
+         {}. To finish sooner, check for jobs and repair the machine manually, or let the agent \
+         list GPU processes. `navarch uncordon {}` cancels the repair",
         action.name(),
         node.label(REPAIR_WAIT_LABEL)?,
         node.id
@@ -36,7 +38,7 @@ fn done(command: &NodeCommand, now: LogTime) -> Option<Finding> {
     let action = command.repair()?;
     let at = command.finished_at.map(|at| when(at, now))?;
     let text = match command.state {
-        CommandState::Succeeded => format!("{} worked {at}", action.name()),
+        CommandState::Succeeded => format!("{} succeeded {at}", action.name()),
         _ => {
             let why = command.error.lines().next().unwrap_or_default();
             format!("{} failed {at}: {why}", action.name())
@@ -45,43 +47,54 @@ fn done(command: &NodeCommand, now: LogTime) -> Option<Finding> {
     Some(finding("repair", text))
 }
 
-/// What comes next for an unhealthy node; none: its replacement, or nothing, as its health says.
+/// Describes the next repair step of an unhealthy node, or returns `None` if no repair is planned.
 pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<String> {
     let repair = fleet.repair(node)?;
     let (name, id) = (repair.action.name(), &node.id);
     Some(match repair.step {
         RepairStep::Due if node.health.is_repair_requested() => match repair.action {
             RepairAction::Replace => {
-                "another machine is bought; once it runs, this one is drained and given back"
+                "a replacement is launched; once it is running, this instance is drained and \
+                 terminated"
                     .to_owned()
             }
             RepairAction::ResetGpu | RepairAction::Reboot | RepairAction::RepairHost => {
-                format!("{name}, once it is drained")
+                format!("{name}, once the node is drained")
             }
         },
         RepairStep::Due if repair.action == RepairAction::Replace => {
-            "its machine is replaced as soon as budgets and breakers allow it".to_owned()
+            "the instance is replaced as soon as the disruption budget, cost budget and breakers \
+             allow it"
+                .to_owned()
         }
         RepairStep::Due => {
-            format!("{name}: it is drained first, as soon as budgets and breakers allow it")
+            format!(
+                "{name}: the node is drained first, as soon as the disruption budget and \
+                 breakers allow it"
+            )
         }
-        RepairStep::Draining => format!("{name}, once it is drained"),
+        RepairStep::Draining => format!("{name}, once the node is drained"),
         RepairStep::Ready | RepairStep::Running if repair.action == RepairAction::RepairHost => {
-            "its provider repairs the host; it is back in service after its next boot".to_owned()
+            "the provider is repairing the host; the node returns to service after its next boot"
+                .to_owned()
         }
-        RepairStep::Ready => format!("{name}: it is drained, and its agent is told now"),
+        RepairStep::Ready => {
+            format!("{name}: the node is drained, and the command is being sent to its agent")
+        }
         RepairStep::Running => format!(
-            "its agent does {name}; then it is back in service, or `{}` follows if that fails",
+            "the agent is running {name}; the node then returns to service, or `{}` follows if \
+             that fails",
             match repair.action.next() {
                 RepairAction::RepairHost if !fleet.repairs_host_of(node) =>
                     RepairAction::Replace.name(),
                 next => next.name(),
             }
         ),
-        RepairStep::Done => format!("{name} is done; it is back in service in a moment"),
+        RepairStep::Done => format!("{name} is done; the node returns to service shortly"),
         RepairStep::Failed => {
             format!(
-                "none: {name} failed; ask for another with `navarch node repair {id}`, or uncordon it"
+                "none: {name} failed; request another repair with `navarch node repair {id}`, or \
+                 uncordon the node"
             )
         }
     })

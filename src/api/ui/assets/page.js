@@ -1,19 +1,19 @@
-// Keeps a page up to date, and lets the keyboard walk over the squares. Everything works without it, except that.
+// Adds live updates and keyboard navigation of the node squares. Everything else works without JavaScript.
 
-const EVERY = 3000;
+const REFRESH_MS = 3000;
 const live = document.getElementById("live");
 const pause = document.getElementById("pause");
 const from = live ? live.textContent : "";
 let paused = false;
 let index = document.querySelector("[data-index]")?.dataset.index;
 
-function tell(works) {
+function showStatus(connected) {
   if (!live) return;
-  live.classList.toggle("old", !works);
-  live.textContent = (paused ? "paused, " : works ? "live, " : "not live, ") + from;
+  live.classList.toggle("old", !connected);
+  live.textContent = (paused ? "paused, " : connected ? "live, " : "not live, ") + from;
 }
 
-// A part with a field in use, or with an open form, stays as it is.
+// Returns whether a page section has a focused or edited field, or an open form. Such a section is not refreshed.
 function isBusy(part) {
   const used = document.activeElement;
   const isTyped = [...part.querySelectorAll("input")].some((field) => field.type === "text" && field.value !== field.defaultValue);
@@ -21,7 +21,7 @@ function isBusy(part) {
   return isTyped || isUsed || part.querySelector("details[open]");
 }
 
-function put(part) {
+function replacePart(part) {
   const old = document.getElementById(part.id);
   if (!old || old.isEqualNode(part) || isBusy(old)) return;
   const used = document.activeElement;
@@ -33,36 +33,36 @@ function put(part) {
 async function refresh() {
   if (!document.hidden && !paused) {
     try {
-      const answer = await fetch(location.href, { headers: { accept: "text/html", "navarch-applied-index": index }, redirect: "error" });
-      if (!answer.ok) throw new Error(answer.statusText);
-      const next = new DOMParser().parseFromString(await answer.text(), "text/html");
-      next.querySelectorAll("main [data-live]").forEach(put);
+      const response = await fetch(location.href, { headers: { accept: "text/html", "navarch-applied-index": index }, redirect: "error" });
+      if (!response.ok) throw new Error(response.statusText);
+      const next = new DOMParser().parseFromString(await response.text(), "text/html");
+      next.querySelectorAll("main [data-live]").forEach(replacePart);
       document.title = next.title;
       index = next.querySelector("[data-index]").dataset.index;
-      tell(true);
+      showStatus(true);
     } catch {
-      tell(false);
+      showStatus(false);
     }
   }
-  setTimeout(refresh, EVERY);
+  setTimeout(refresh, REFRESH_MS);
 }
 
 if (document.querySelector("[data-live]")) {
-  tell(true);
-  setTimeout(refresh, EVERY);
+  showStatus(true);
+  setTimeout(refresh, REFRESH_MS);
 }
 
 if (pause) {
   pause.hidden = false;
   pause.addEventListener("click", () => {
     paused = !paused;
-    pause.textContent = paused ? "Go on" : "Pause";
-    tell(true);
+    pause.textContent = paused ? "Resume" : "Pause";
+    showStatus(true);
   });
 }
 
-// The square that lies nearest in the direction of an arrow.
-function neighbour(square, key) {
+// Returns the nearest square in the direction of an arrow key.
+function neighbor(square, key) {
   const here = square.getBoundingClientRect();
   const all = [...document.querySelectorAll(".sq > a")];
   const at = all.indexOf(square);
@@ -85,7 +85,7 @@ document.addEventListener("keydown", (event) => {
     document.getElementById("find")?.focus();
   }
   if (event.key.startsWith("Arrow") && target.matches(".sq > a")) {
-    const next = neighbour(target, event.key);
+    const next = neighbor(target, event.key);
     if (next) {
       event.preventDefault();
       next.focus();

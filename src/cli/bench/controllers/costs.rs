@@ -8,7 +8,7 @@ use crate::{
     output::{Cell, Column, Format, Printer, render},
 };
 
-/// What passes took.
+/// The measured time of each controller pass.
 #[derive(Default)]
 pub(super) struct Costs {
     by_controller: BTreeMap<&'static str, Vec<Cost>>,
@@ -20,25 +20,26 @@ struct Cost {
     processor: Duration,
 }
 
-/// Of several passes of one controller, or of all of them together, in milliseconds.
+/// Timing summary, in milliseconds, for one controller or for all controllers combined.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 struct Line {
     controller: &'static str,
-    /// Of one processor, the median.
+    /// Median CPU time per pass.
     cpu_ms: f64,
-    /// Of one processor, the dearest pass.
+    /// Maximum CPU time per pass.
     cpu_ms_max: f64,
-    /// By the clock, the median.
+    /// Median wall-clock time per pass.
     wall_ms: f64,
 }
 
 impl Costs {
-    /// One more pass.
+    /// Records one pass of a controller.
     pub(super) fn add(&mut self, controller: &'static str, wall: Duration, processor: Duration) {
         self.by_controller.entry(controller).or_default().push(Cost { wall, processor });
     }
 
-    /// All controllers together, and each, the dearest first.
+    /// Returns the combined summary, followed by one per controller in descending order of CPU
+    /// time.
     fn lines(&self) -> Vec<Line> {
         let mut lines: Vec<Line> =
             self.by_controller.iter().map(|(name, costs)| line(name, costs)).collect();
@@ -47,12 +48,12 @@ impl Costs {
         lines
     }
 
-    /// The first pass of all controllers, the second, and so on.
+    /// Returns the total cost of each round. Round N consists of every controller's Nth pass.
     fn rounds(&self) -> Vec<Cost> {
         let mut rounds: Vec<Cost> = Vec::new();
         for costs in self.by_controller.values() {
-            for (place, cost) in costs.iter().enumerate() {
-                match rounds.get_mut(place) {
+            for (index, cost) in costs.iter().enumerate() {
+                match rounds.get_mut(index) {
                     Some(round) => {
                         round.wall += cost.wall;
                         round.processor += cost.processor;
@@ -64,7 +65,7 @@ impl Costs {
         rounds
     }
 
-    /// Writes them for a fleet of so many nodes and pools.
+    /// Prints the timings for a fleet with the given numbers of nodes and pools.
     pub(super) fn print(
         &self,
         (nodes, pools): (usize, usize),
@@ -83,9 +84,9 @@ impl Costs {
             }
             Format::Table | Format::Wide | Format::Name => {
                 let row = |line: &Line| {
-                    let figures = [line.cpu_ms, line.cpu_ms_max, line.wall_ms];
-                    let figures = figures.iter().map(|one| Cell::from(format!("{one:.3}")));
-                    std::iter::once(Cell::from(line.controller)).chain(figures).collect()
+                    let timings = [line.cpu_ms, line.cpu_ms_max, line.wall_ms];
+                    let timings = timings.iter().map(|one| Cell::from(format!("{one:.3}")));
+                    std::iter::once(Cell::from(line.controller)).chain(timings).collect()
                 };
                 let rows: Vec<Vec<Cell>> = lines.iter().map(row).collect();
                 let screen = printer.screen();
@@ -122,9 +123,8 @@ fn millis(time: Duration) -> f64 {
 mod tests {
     use super::*;
 
-    /// Without it the sum of the medians would pass for the median of the sums, or the first pass for the median.
     #[test]
-    fn all_is_the_median_of_whole_rounds() {
+    fn combined_cost_is_median_of_round_totals() {
         let mut costs = Costs::default();
         for (first, second) in [(1, 30), (2, 10), (9, 20)] {
             let both = |ms| (Duration::from_millis(ms), Duration::from_millis(ms));
@@ -132,8 +132,8 @@ mod tests {
             costs.add("first", wall, processor);
             costs.add("second", other.0, other.1);
         }
-        let told: Vec<_> =
+        let summaries: Vec<_> =
             costs.lines().iter().map(|one| (one.controller, one.cpu_ms, one.cpu_ms_max)).collect();
-        assert_eq!(told, [("all", 29.0, 31.0), ("second", 20.0, 30.0), ("first", 2.0, 9.0)]);
+        assert_eq!(summaries, [("all", 29.0, 31.0), ("second", 20.0, 30.0), ("first", 2.0, 9.0)]);
     }
 }

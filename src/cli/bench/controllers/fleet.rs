@@ -6,7 +6,7 @@ use navarch_cluster::ReplicaId;
 use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::NodeNumber;
 use navarch_host::{Clock, FakeClock};
-use navarch_notify::{Channels, Observers};
+use navarch_notify::{NotificationTargets, Observers};
 use navarch_proto::{
     api::{GpuMetrics, NodeMetrics, RegisterNodeRequest},
     fleet::{
@@ -30,20 +30,20 @@ use super::{
     spec::{INSTANCE_TYPE, JOBS_PER_NODE, PROVIDER, REGION, pool_name, spec},
 };
 
-/// When the fleet's time begins: any plausible wall clock.
+/// Initial wall-clock time of the fleet. The exact value is irrelevant.
 const START_MS: u64 = 1_750_000_000_000;
-/// How long a proposal may take; here none waits.
+/// Timeout for proposals, which complete immediately in the local group.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long reported figures hold, in milliseconds: an hour.
-const FIGURES_HOLD_MS: u64 = 3_600_000;
-/// With this cluster id machines are labelled.
+/// TTL of the reported pool metrics: one hour, in milliseconds.
+const METRICS_TTL_MS: u64 = 3_600_000;
+/// Cluster ID that the machines are labeled with.
 const CLUSTER: &str = "bench";
-/// How busy each GPU is, in percent: neither strategy would change anything.
+/// GPU utilization in percent, chosen so that no autoscaling strategy changes a target.
 const BUSY: f64 = 50.0;
-/// How often nodes beat, in milliseconds.
+/// Heartbeat interval, in milliseconds.
 const INTERVAL_MS: u32 = 10_000;
 
-/// A leader's fleet in this process, on a clock that only the benchmark moves.
+/// A leader's in-process fleet, on a fake clock that only the benchmark advances.
 pub(super) struct BenchFleet {
     pub(super) time: Arc<FakeClock>,
     pub(super) cloud: Arc<ListedCloud>,
@@ -55,7 +55,7 @@ pub(super) struct BenchFleet {
 }
 
 impl BenchFleet {
-    /// A fleet of `nodes` that run, spread evenly over `pools`.
+    /// Builds a fleet of `nodes` running nodes, spread evenly over `pools` pools.
     pub(super) fn build(nodes: usize, pools: usize) -> Result<Self, String> {
         let time = FakeClock::settling(START_MS, 1);
         let clock = Clock::fake(Arc::clone(&time));
@@ -90,7 +90,7 @@ impl BenchFleet {
             self.propose(Kind::RecordPoolMetrics(RecordPoolMetrics {
                 pool: pool.clone(),
                 queue_depth: Some(target * JOBS_PER_NODE),
-                ttl_ms: FIGURES_HOLD_MS,
+                ttl_ms: METRICS_TTL_MS,
                 ..RecordPoolMetrics::default()
             }))?;
             self.propose(Kind::ScalePool(ScalePool {
@@ -108,14 +108,14 @@ impl BenchFleet {
         Ok(())
     }
 
-    /// Nodes of each pool.
+    /// Returns the number of nodes in each pool.
     fn counts(nodes: usize, pools: usize) -> Vec<u32> {
         let mut counts = vec![0_u32; pools];
         (0..nodes).for_each(|node| counts[pool_of(node, pools)] += 1);
         counts
     }
 
-    /// Orders, buys and registers one.
+    /// Records a machine's launch request and launch, and registers its node.
     fn add(&self, machine: &Machine) -> Result<(), String> {
         let instance_id = machine.idempotency_key.clone();
         self.propose(Kind::RequestInstance(RequestInstance {
@@ -150,13 +150,13 @@ impl BenchFleet {
         }))
     }
 
-    /// A heartbeat of every node, now.
-    pub(super) fn beat(&self) {
+    /// Records a heartbeat for every node at the current time.
+    pub(super) fn send_heartbeats(&self) {
         let gpu = GpuMetrics { utilization_percent: BUSY, ..GpuMetrics::default() };
         let metrics = NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() };
         let now_ms = self.store.log_time_ms();
         for number in &self.numbers {
-            self.liveness.beat(*number, now_ms, Some(&metrics), INTERVAL_MS);
+            self.liveness.record_heartbeat(*number, now_ms, Some(&metrics), INTERVAL_MS);
         }
     }
 
@@ -165,7 +165,7 @@ impl BenchFleet {
     }
 }
 
-/// A leader's store in this process, and its session.
+/// Creates an in-process leader store and returns it with its session ID.
 pub(in crate::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), String> {
     let (machine, views) = FleetMachine::new();
     let group = LocalGroup::new(Box::new(machine), 1, clock.clone());
@@ -175,7 +175,7 @@ pub(in crate::bench) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), 
     Ok((store, session))
 }
 
-/// A local group answers at once.
+/// Proposes a command to the local group, which commits it synchronously.
 pub(in crate::bench) fn propose(
     store: &FleetStore,
     kind: Kind,
@@ -183,7 +183,9 @@ pub(in crate::bench) fn propose(
 ) -> Result<u64, String> {
     let deadline = store.clock().now() + PROPOSE_TIMEOUT;
     let answered = store.propose(kind, author, deadline).now_or_never();
-    let committed = answered.ok_or("a proposal waits")?.map_err(|error| error.to_string())?;
+    let committed = answered
+        .ok_or("a proposal did not complete immediately")?
+        .map_err(|error| error.to_string())?;
     Ok(committed.accepted.session)
 }
 
@@ -201,7 +203,7 @@ fn open_session(store: &FleetStore) -> Result<u64, String> {
 
 fn parts(cloud: &Arc<ListedCloud>, liveness: &Arc<Liveness>, clock: &Clock) -> ControllerParts {
     let known = Arc::clone(cloud);
-    let build: navarch_controllers::Build =
+    let build: navarch_controllers::ProviderFactory =
         Box::new(move |_| Ok(Arc::clone(&known) as Arc<dyn Provider>));
     let providers = Providers::built_by(build, CLUSTER.to_owned(), clock.clone());
     let metrics = Sources::new(clock.clone())
@@ -212,12 +214,13 @@ fn parts(cloud: &Arc<ListedCloud>, liveness: &Arc<Liveness>, clock: &Clock) -> C
         providers: Arc::new(providers),
         metrics: Arc::new(metrics),
         autoscalers: Autoscalers::default(),
-        notifiers: Arc::new(Notifiers::built_by(Box::new(|_| Ok(Channels::noop())))),
+        notifiers: Arc::new(Notifiers::built_by(Box::new(|_| Ok(NotificationTargets::noop())))),
         observers: Observers::default(),
     }
 }
 
-/// Neighbours by name are in different pools, as in a fleet that grew.
+/// Assigns nodes to pools round-robin, so that adjacent IDs are in different pools, as in a fleet
+/// that grew over time.
 fn pool_of(node: usize, pools: usize) -> usize {
     node % pools
 }

@@ -5,27 +5,27 @@ use navarch_provider::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination, labels,
 };
 
-/// A cloud that shows what it has and is asked for nothing else: what a listing costs to fetch is the provider's
-/// affair, so each is made before the pass that takes it.
+/// A provider that only supports listing machines. Each listing is prepared before the pass that
+/// uses it, so that the provider's cost is not measured.
 pub(super) struct ListedCloud {
     machines: Vec<Machine>,
     next: Mutex<Vec<Machine>>,
 }
 
 impl ListedCloud {
-    /// With those machines, by id.
+    /// Creates a provider with the given machines, which are sorted by ID.
     pub(super) fn new(machines: Vec<Machine>) -> Self {
         Self { machines, next: Mutex::default() }
     }
 
-    /// Makes the listing that is asked for next.
+    /// Prepares the listing that the next `list` call returns.
     pub(super) fn prepare(&self) {
         *self.next.lock().unwrap_or_else(PoisonError::into_inner) = self.machines.clone();
     }
 }
 
 fn refused<T>(what: &str) -> Result<T, ProviderError> {
-    Err(ProviderError::Unreachable(format!("a fleet at rest needs no {what}")))
+    Err(ProviderError::Unreachable(format!("unexpected {what} in a steady-state fleet")))
 }
 
 #[async_trait]
@@ -35,7 +35,7 @@ impl Provider for ListedCloud {
     }
 
     async fn get(&self, _: &str) -> Result<Option<Machine>, ProviderError> {
-        refused("look at a machine")
+        refused("machine lookup")
     }
 
     async fn list(&self, (name, _): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
@@ -48,6 +48,6 @@ impl Provider for ListedCloud {
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
-        refused("list of types")
+        refused("instance type listing")
     }
 }

@@ -1,13 +1,14 @@
-//! `navarch bench controllers`: what the leader's control loops cost on a fleet of any size, without a group.
+//! `navarch bench controllers`: measures the cost of the leader's controllers on a fleet of any
+//! size, without a group.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
 //! | `mod` | the command |
-//! | `fleet` | a fleet in this process, at rest, that was made by the same proposals as a real one |
-//! | `spec` | its configuration: pools of all strategies |
-//! | `listed_cloud` | a provider that lists its machines |
-//! | `passes` | passes of all controllers, timed |
-//! | `costs` | what they took, and how it is told |
+//! | `fleet` | an in-process, steady-state fleet, built with the same proposals as a real one |
+//! | `spec` | the fleet's configuration, with pools for every autoscaling strategy |
+//! | `listed_cloud` | a provider that only lists machines |
+//! | `passes` | running and timing the controller passes |
+//! | `costs` | summarizing and printing the timings |
 
 mod costs;
 pub(super) mod fleet;
@@ -20,25 +21,25 @@ use clap::Args;
 use self::fleet::BenchFleet;
 use crate::{failure::Failure, invocation::Invocation, output::message};
 
-/// Passes before the first that counts: they write down what there is to decide in a new fleet.
+/// Number of unmeasured warm-up passes, in which the controllers record their initial decisions.
 const WARM_UP: usize = 3;
 
 /// `navarch bench controllers`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ControllersArguments {
-    /// Nodes, each on an instance of its own
+    /// Number of nodes, each with its own instance
     #[arg(long, default_value_t = 130_000, value_parser = super::count)]
     nodes: usize,
-    /// Pools that share them, of all strategies in turn; at most 1,000
+    /// Number of pools, cycling through the autoscaling strategies; at most 1,000
     #[arg(long, default_value_t = 1_000, value_parser = super::count)]
     pools: usize,
-    /// Passes of each controller that count
+    /// Number of measured passes per controller
     #[arg(long, default_value_t = 20, value_parser = super::count)]
     passes: usize,
 }
 
 impl ControllersArguments {
-    /// Needs no group: the fleet is made in this process.
+    /// Runs the benchmark on an in-process fleet, without a group.
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let refused = |why: String| Failure::refused(format!("cannot build the fleet: {why}"));
         let begun = invocation.clock.now();

@@ -7,17 +7,18 @@ use rustix::time::{ClockId, clock_gettime};
 use super::{costs::Costs, fleet::BenchFleet};
 use crate::failure::Failure;
 
-/// Between two passes: longer than any of their periods and than a node's time-out, so that each pass looks at
-/// all there is.
-const BETWEEN: Duration = Duration::from_secs(121);
+/// Simulated time between passes. It exceeds every controller's period and the node timeout, so
+/// that each pass does its full work.
+const PASS_INTERVAL: Duration = Duration::from_secs(121);
 
 impl BenchFleet {
-    /// Has each controller make so many passes, with a heartbeat of every node before each.
+    /// Runs `passes` timed passes of each controller. Every node sends a heartbeat before each
+    /// pass.
     pub(super) async fn passes(&mut self, passes: usize, clock: &Clock) -> Result<Costs, Failure> {
         let mut costs = Costs::default();
         for _ in 0..passes {
-            self.time.advance(BETWEEN).await;
-            self.beat();
+            self.time.advance(PASS_INTERVAL).await;
+            self.send_heartbeats();
             self.cloud.prepare();
             let fleet = self.leader.view().fleet;
             for controller in &mut self.controllers {
@@ -25,12 +26,13 @@ impl BenchFleet {
                 let leader = self.leader.of(name);
                 let (wall, processor) = (clock.now(), processor_time());
                 let report = controller.reconcile(&leader).now_or_never();
-                // When it looks again is part of a pass.
+                // Computing the time of the next pass counts toward the cost of a pass.
                 let _ = controller.period(&fleet, leader.now_ms());
                 let processor = processor_time().saturating_sub(processor);
                 costs.add(name, clock.now().since(wall), processor);
-                let report =
-                    report.ok_or_else(|| Failure::refused(format!("{name} waits for somebody")))?;
+                let report = report.ok_or_else(|| {
+                    Failure::refused(format!("{name} did not complete its pass synchronously"))
+                })?;
                 if report.failed > 0 {
                     return Err(Failure::refused(format!("{name}: {}", report.last_error)));
                 }
@@ -40,7 +42,7 @@ impl BenchFleet {
     }
 }
 
-/// What this thread has used of its processor: other programs on the machine count for nothing.
+/// Returns this thread's CPU time, which other processes on the machine do not affect.
 fn processor_time() -> Duration {
     let spent = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(spent.tv_sec).unwrap_or(0);

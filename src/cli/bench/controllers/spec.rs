@@ -3,23 +3,24 @@ use navarch_proto::fleet::{
     Reactive, Scheduled, Settings, Window, autoscaling::Strategy,
 };
 
-/// The provider of all machines.
+/// Provider name of all benchmark machines.
 pub(super) const PROVIDER: &str = "cloud";
-/// The type of all machines.
+/// Instance type of all benchmark machines.
 pub(super) const INSTANCE_TYPE: &str = "h100-8x";
-/// Where they are.
+/// Region of all benchmark machines.
 pub(super) const REGION: &str = "eu";
-/// Jobs that a node of a queue pool runs.
+/// Jobs per node in pools that use the queue strategy.
 pub(super) const JOBS_PER_NODE: u32 = 8;
-/// Longer than what a predictive pool looks back on takes to gather.
+/// Scaling cooldown, chosen to exceed the time a predictive pool needs to fill its lookback window.
 const COOLDOWN_MS: u64 = 300_000;
 
-/// The name of a pool; in the order of its number.
+/// Returns a pool's name, zero-padded so that names sort numerically.
 pub(super) fn pool_name(number: usize) -> String {
     format!("pool-{number:04}")
 }
 
-/// A fleet of `pools` with so many nodes each, of which none has a reason to change.
+/// Builds the spec of a steady-state fleet. `nodes_each` gives the size of each of the `pools`
+/// pools.
 pub(super) fn spec(pools: usize, nodes_each: impl Fn(usize) -> u32) -> FleetSpec {
     let provider = ProviderSpec {
         name: PROVIDER.to_owned(),
@@ -61,7 +62,7 @@ fn pool(number: usize, nodes: u32) -> PoolSpec {
     }
 }
 
-/// Each strategy in turn.
+/// Returns the autoscaling strategy for pool `number`, cycling through all strategies.
 fn autoscaling(number: usize) -> Autoscaling {
     let reactive = || Strategy::Reactive(Reactive { scale_up_at: 80.0, scale_down_at: 20.0 });
     let queue = || Strategy::Queue(Queue { jobs_per_node: JOBS_PER_NODE });

@@ -2,31 +2,31 @@ use navarch_fleet::{LogTime, NodeHistory, RememberedEvent};
 use navarch_health::Policy;
 use navarch_proto::api::{HealthEvent, HealthEventType};
 
-/// A way to make a policy slow.
+/// A family of policy conditions that are designed to be slow to evaluate.
 pub(super) struct Attack {
-    /// What it does.
+    /// Description shown in the results.
     pub(super) name: &'static str,
-    /// A condition that does it so many times.
+    /// Builds a condition that repeats the expensive operation the given number of times.
     condition: fn(usize) -> String,
 }
 
-/// Ways round bounds of length and depth.
+/// Conditions that are expensive while staying within the length and depth limits.
 pub(super) const ATTACKS: [Attack; 12] = [
     Attack { name: "many comparisons", condition: |times| any("event.gpu_index == 77", times) },
     Attack {
-        name: "texts doubled",
+        name: "string concatenation",
         condition: |times| format!("({}) == 'x'", sum("event.message", times)),
     },
     Attack {
-        name: "texts doubled in a loop",
+        name: "string concatenation in a loop",
         condition: |times| format!("[event.message].exists(m, ({}) == 'x')", sum("m", times)),
     },
     Attack {
-        name: "texts searched",
+        name: "substring search",
         condition: |times| any("event.message.contains('xxxxxxxxxxxxxxxxy')", times),
     },
     Attack {
-        name: "texts searched in a loop",
+        name: "substring search in a loop",
         condition: |times| {
             let search = any("event.message.contains('xxxxxxxxxy')", times);
             format!("event.metrics.exists(m, {search})")
@@ -41,7 +41,7 @@ pub(super) const ATTACKS: [Attack; 12] = [
         condition: |times| format!("event.metrics.exists(m, {})", any("m == '7'", times)),
     },
     Attack {
-        name: "a list made and searched",
+        name: "list construction and search",
         condition: |times| {
             let search = any("x.contains('zz')", times);
             format!("event.metrics.map(m, event.message + m).exists(x, {search})")
@@ -56,21 +56,22 @@ pub(super) const ATTACKS: [Attack; 12] = [
         condition: |times| format!("[{}] == []", vec!["event.metrics"; times].join(", ")),
     },
     Attack {
-        name: "times read",
+        name: "timestamp parsing",
         condition: |times| any("timestamp(event.timestamp).getHours() == 77", times),
     },
-    Attack { name: "looks at a full history", condition: looks },
+    Attack { name: "queries on a full history", condition: history_queries },
 ];
 
 impl Attack {
-    /// The policy of this kind that costs the most and is accepted: as many rules as can be, of one of several sizes.
+    /// Returns the most expensive policy of this family that passes validation, trying several
+    /// condition sizes.
     pub(super) fn costliest(&self) -> Option<Policy> {
         let sizes = [1, 2, 4, 8, 16, 32, 64, 128];
         let fitting = sizes.iter().filter_map(|size| self.most_rules(*size));
-        fitting.max_by_key(Policy::most_us)
+        fitting.max_by_key(Policy::max_cost_us)
     }
 
-    /// As many rules of a size as are accepted.
+    /// Returns the policy with the most rules of the given size that passes validation.
     fn most_rules(&self, size: usize) -> Option<Policy> {
         let mut best = self.policy(1, size)?;
         let (mut accepted, mut refused) = (1, 257);
@@ -96,7 +97,8 @@ impl Attack {
     }
 }
 
-/// Joined so that the tree stays flat: `((a || a) || (a || a)) || ...`.
+/// Joins `times` copies of `part` as a balanced tree, which minimizes nesting depth:
+/// `((a || a) || (a || a)) || ...`.
 fn tree(part: &str, operator: &str, times: usize) -> String {
     match times {
         0 | 1 => part.to_owned(),
@@ -116,14 +118,15 @@ fn sum(part: &str, times: usize) -> String {
     tree(part, "+", times)
 }
 
-/// Different ones, for the same one is answered anew each time as well, but only so many may be different.
-fn looks(times: usize) -> String {
-    let look =
+/// Builds a condition with `times` history queries. It uses at most 64 distinct queries, because
+/// their number is limited and repeated queries are evaluated again anyway.
+fn history_queries(times: usize) -> String {
+    let query =
         |number: usize| format!("history.distinct('xid', '{}s') == 777", 1_000 + number % 64);
-    (0..times).map(look).collect::<Vec<_>>().join(" || ")
+    (0..times).map(query).collect::<Vec<_>>().join(" || ")
 }
 
-/// As much text and as many metrics as an event may have.
+/// Returns an event with the maximum message length and number of metrics.
 pub(super) fn worst_event() -> HealthEvent {
     let metric = |number: usize| (format!("{number:064}"), "x".repeat(150));
     HealthEvent {
@@ -135,7 +138,7 @@ pub(super) fn worst_event() -> HealthEvent {
     }
 }
 
-/// As many events of one kind as a node's history holds, all within any window.
+/// Returns a full node history whose events are of one kind and fall within any time window.
 pub(super) fn full_history() -> NodeHistory {
     let mut history = NodeHistory::default();
     for number in 0..128 {

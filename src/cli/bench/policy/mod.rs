@@ -1,10 +1,10 @@
-//! `navarch bench policy`: what health policies cost, without a group.
+//! `navarch bench policy`: measures the cost of health policy evaluation, without a group.
 //!
-//! | file | holds |
+//! | file | contents |
 //! |---|---|
 //! | `mod` | the command |
-//! | `hostile` | the costliest policies that are accepted, and the worst event for them |
-//! | `timing` | evaluations, timed, and how they are told |
+//! | `hostile` | the most expensive policies that pass validation, and a worst-case event |
+//! | `timing` | timing the evaluations and printing the results |
 
 mod hostile;
 mod timing;
@@ -28,16 +28,17 @@ use crate::{
 pub(crate) struct PolicyArguments {
     #[command(flatten)]
     policy: FileArguments,
-    /// How long each is evaluated again and again
+    /// Time to spend evaluating each policy
     #[arg(long, default_value = "1s", value_parser = duration::parse_positive)]
     duration: Duration,
-    /// Measure only this policy, and skip the search for the most expensive policies that would be accepted
+    /// Measure only this policy, and skip the search for the most expensive policies that would be
+    /// accepted
     #[arg(long)]
     no_worst_cases: bool,
 }
 
 impl PolicyArguments {
-    /// Needs no group: events are judged in this process.
+    /// Runs the benchmark in process, without a group.
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (policy, name) = self.policy.load()?;
         let clock = invocation.clock.clone();
@@ -56,7 +57,7 @@ impl PolicyArguments {
         let history = hostile::full_history();
         for attack in hostile::ATTACKS {
             let Some(policy) = attack.costliest() else {
-                message(&format!("{}: refused whatever its size", attack.name));
+                message(&format!("{}: rejected at every size", attack.name));
                 continue;
             };
             message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));

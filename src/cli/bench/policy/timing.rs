@@ -1,7 +1,7 @@
 use std::{hint::black_box, time::Duration};
 
 use navarch_fleet::{LogTime, NodeHistory};
-use navarch_health::{Past, Policy};
+use navarch_health::{Policy, ReportContext};
 use navarch_host::Clock;
 use navarch_proto::api::{HealthEvent, ReportHealthRequest};
 use serde::Serialize;
@@ -12,14 +12,14 @@ use crate::{
     output::{Cell, Column, Format, Printer, render},
 };
 
-/// Evaluations of one sample at least: below it the clock's own steps show.
-const LEAST: Duration = Duration::from_micros(200);
+/// Minimum duration of one sample, so that clock resolution does not distort the result.
+const MIN_SAMPLE_TIME: Duration = Duration::from_micros(200);
 
-/// What one policy takes for one event, in microseconds.
+/// A policy's evaluation time per event, in microseconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub(super) struct Timing {
     policy: String,
-    /// The most that is promised of it.
+    /// The policy's guaranteed upper bound on evaluation time.
     bound_us: u64,
     median_us: f64,
     p99_us: f64,
@@ -27,7 +27,7 @@ pub(super) struct Timing {
 }
 
 impl Timing {
-    /// Judges reports of one event each, in turn, for a while.
+    /// Times the policy by evaluating single-event reports repeatedly for `duration`.
     pub(super) fn of(
         (name, policy): (&str, &Policy),
         events: &[HealthEvent],
@@ -39,7 +39,7 @@ impl Timing {
             .map(|event| ReportHealthRequest { events: vec![event.clone()], ..Default::default() })
             .collect();
         let now = history.events().last().map_or(LogTime::default(), |event| event.at);
-        let past = Past { history: Some(history), now, request_id: "bench" };
+        let past = ReportContext { history: Some(history), now, request_id: "bench" };
         let round = || {
             for report in &reports {
                 let verdict = policy.judge_after(report, past);
@@ -52,7 +52,7 @@ impl Timing {
         let mut samples = Vec::new();
         while clock.now().since(begun) < duration {
             let (sample_begun, mut rounds) = (clock.now(), 0_u32);
-            while clock.now().since(sample_begun) < LEAST {
+            while clock.now().since(sample_begun) < MIN_SAMPLE_TIME {
                 round()?;
                 rounds += 1;
             }
@@ -66,7 +66,7 @@ impl Timing {
         };
         Ok(Self {
             policy: name.to_owned(),
-            bound_us: policy.most_us(),
+            bound_us: policy.max_cost_us(),
             median_us: at(50),
             p99_us: at(99),
             max_us: at(100),
@@ -74,12 +74,12 @@ impl Timing {
     }
 }
 
-/// Writes them.
+/// Prints the timings in the selected output format.
 pub(super) fn print(timings: &[Timing], printer: &mut Printer) -> Result<(), Failure> {
     const COLUMNS: [Column; 5] = [
         Column::always("POLICY"),
         Column::always("BOUND US"),
-        Column::always("US AN EVENT (MEDIAN)"),
+        Column::always("US PER EVENT (MEDIAN)"),
         Column::always("P99"),
         Column::always("MAX"),
     ];
@@ -89,11 +89,11 @@ pub(super) fn print(timings: &[Timing], printer: &mut Printer) -> Result<(), Fai
         }
         Format::Table | Format::Wide | Format::Name => {
             let row = |timing: &Timing| {
-                let figures = [timing.median_us, timing.p99_us, timing.max_us];
-                let figures = figures.iter().map(|one| Cell::from(format!("{one:.2}")));
+                let values = [timing.median_us, timing.p99_us, timing.max_us];
+                let values = values.iter().map(|one| Cell::from(format!("{one:.2}")));
                 [timing.policy.as_str().into(), timing.bound_us.to_string().into()]
                     .into_iter()
-                    .chain(figures)
+                    .chain(values)
                     .collect()
             };
             let rows: Vec<Vec<Cell>> = timings.iter().map(row).collect();

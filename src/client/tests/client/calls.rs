@@ -1,4 +1,5 @@
-//! What the balancing client sends and reads: metadata, large answers, streams, TLS, many calls at once.
+//! Tests of the load-balancing client: metadata, large responses, streams, TLS and concurrent
+//! calls.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,22 +13,21 @@ use navarch_proto::api::{
 use secrecy::SecretString;
 use tonic::{Code, transport::Identity};
 
-use crate::fake_replica::{Script, Toy, client, options};
+use crate::fake_replica::{MockReplica, Script, client, options};
 
-/// Without it a token, an id or the consistency asked for would not reach the replica.
 #[tokio::test]
-async fn metadata_travels_both_ways() {
+async fn request_and_response_metadata_are_propagated() {
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     script.lock().leader = Some("elsewhere:50051".to_owned());
     let options = ClientOptions { token: Some(SecretString::from("sesame")), ..options() };
-    let client = client(&[&toy], options);
+    let client = client(&[&mock], options);
     let call =
         CallOptions { request_id: Some("my-id".to_owned()), stale: true, ..CallOptions::default() };
     let answer = client.call::<ListNodes>(ListNodesRequest::default(), &call).await.unwrap();
     assert_eq!(answer.applied_index, Some(1));
     assert_eq!(answer.leader.as_deref(), Some("elsewhere:50051"));
-    assert_eq!(*answer.endpoint, *toy.address);
+    assert_eq!(*answer.endpoint, *mock.address);
     assert_eq!(client.leader_hint(), None);
     let plain = CallOptions::default();
     client.call::<ListNodes>(ListNodesRequest::default(), &plain).await.unwrap();
@@ -39,24 +39,22 @@ async fn metadata_travels_both_ways() {
     assert_eq!(state.calls[1].text("navarch-consistency"), "");
 }
 
-/// Without it the list of a large fleet would stop at a window or a frame.
 #[tokio::test]
-async fn an_answer_of_many_frames_arrives_whole() {
+async fn large_multi_frame_response_is_received_completely() {
     let script = Script::new();
-    let toy = Toy::start(&script);
-    let client = client(&[&toy], options());
+    let mock = MockReplica::start(&script);
+    let client = client(&[&mock], options());
     let request = ListNodesRequest { page_size: 100_000, ..ListNodesRequest::default() };
     let answer = client.call::<ListNodes>(request, &CallOptions::default()).await.unwrap();
     assert_eq!(answer.message.nodes.len(), 100_000);
     assert_eq!(answer.message.nodes[99_999].node_id, "n099999");
 }
 
-/// Without it the journal could not be followed, or its end would look like its silence.
 #[tokio::test]
-async fn events_are_followed_until_the_stream_breaks() {
+async fn event_watch_yields_events_then_reports_broken_stream() {
     let script = Script::new();
-    let toy = Toy::start(&script);
-    let client = client(&[&toy], options());
+    let mock = MockReplica::start(&script);
+    let client = client(&[&mock], options());
     let request = WatchEventsRequest { since: Some(41), ..WatchEventsRequest::default() };
     let mut events = client.watch_events(request).await.unwrap();
     for index in 42..45 {
@@ -66,13 +64,12 @@ async fn events_are_followed_until_the_stream_breaks() {
     assert_eq!(end.code(), Code::Unavailable);
 }
 
-/// Without it calls made together could be mixed up, lost, or wait for each other.
 #[tokio::test]
-async fn a_thousand_calls_at_once_each_get_their_own_answer() {
+async fn concurrent_calls_get_matching_responses_and_are_balanced() {
     let script = Script::new();
-    let toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
+    let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
     let options = ClientOptions { connections_per_replica: 2, ..options() };
-    let client = client(&toys.iter().collect::<Vec<_>>(), options);
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options);
     let calls = (0..1_000).map(|number| {
         let client = client.clone();
         tokio::spawn(async move {
@@ -92,56 +89,54 @@ async fn a_thousand_calls_at_once_each_get_their_own_answer() {
         call.await.unwrap();
     }
     assert_eq!(script.count("", "Heartbeat"), 1_000);
-    for toy in &toys {
-        assert!(script.count(&toy.address, "Heartbeat") > 200, "unevenly spread");
+    for mock in &mocks {
+        assert!(script.count(&mock.address, "Heartbeat") > 200, "unevenly spread");
     }
 }
 
-struct Authority {
+struct TestCa {
     directory: tempfile::TempDir,
     identity: Identity,
 }
 
-fn authority() -> Authority {
+fn test_ca() -> TestCa {
     let names = ["127.0.0.1".to_owned(), "localhost".to_owned()];
     let made = rcgen::generate_simple_self_signed(names).unwrap();
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("ca.pem"), made.cert.pem()).unwrap();
-    Authority {
+    TestCa {
         identity: Identity::from_pem(made.cert.pem(), made.signing_key.serialize_pem()),
         directory,
     }
 }
 
-async fn list_over_tls(toy: &Toy, options: ClientOptions) -> Result<(), Failure> {
-    let endpoints = [format!("https://{}", toy.address)];
+async fn list_over_tls(mock: &MockReplica, options: ClientOptions) -> Result<(), Failure> {
+    let endpoints = [format!("https://{}", mock.address)];
     let client = Client::new(&endpoints, options).unwrap();
     let call = CallOptions::within(Duration::from_secs(5));
     let result = client.call::<ListNodes>(ListNodesRequest::default(), &call).await;
     result.map(drop).map_err(|error| error.failure())
 }
 
-/// Without it a token could be read on the way, or given to anybody who answers.
 #[tokio::test]
-async fn certificates_are_verified_unless_told_otherwise() {
-    let (known, stranger) = (authority(), authority());
+async fn server_certificate_is_verified_unless_insecure_is_set() {
+    let (known, stranger) = (test_ca(), test_ca());
     let script: Arc<Script> = Script::new();
-    let toy = Toy::start_tls(&script, known.identity);
+    let mock = MockReplica::start_tls(&script, known.identity);
     let with = |authority: &tempfile::TempDir, insecure| ClientOptions {
         ca_file: Some(authority.path().join("ca.pem")),
         insecure,
         unreachable_after: Some(Duration::from_millis(200)),
         ..options()
     };
-    assert_eq!(list_over_tls(&toy, with(&known.directory, false)).await, Ok(()));
-    let refused = list_over_tls(&toy, with(&stranger.directory, false)).await;
+    assert_eq!(list_over_tls(&mock, with(&known.directory, false)).await, Ok(()));
+    let refused = list_over_tls(&mock, with(&stranger.directory, false)).await;
     assert_eq!(refused, Err(Failure::Unreachable));
-    assert_eq!(list_over_tls(&toy, with(&stranger.directory, true)).await, Ok(()));
+    assert_eq!(list_over_tls(&mock, with(&stranger.directory, true)).await, Ok(()));
 }
 
-/// Without it a wrong configuration would show as a replica that does not answer.
 #[tokio::test]
-async fn a_wrong_configuration_is_refused_at_once() {
+async fn invalid_client_options_fail_at_construction() {
     let none = Client::new(&[], options()).unwrap_err();
     assert!(matches!(none, ClientError::NoEndpoints), "{none}");
     let line_break = ClientOptions { token: Some(SecretString::from("a\nb")), ..options() };

@@ -1,4 +1,5 @@
-//! The balancing client against toy replicas that die, stop, stall and refuse.
+//! Tests of the load-balancing client against mock replicas that crash, stop, stall or reject
+//! calls.
 
 use std::{
     sync::Arc,
@@ -16,7 +17,7 @@ use tokio::net::TcpListener;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use crate::fake_replica::{Script, Toy, client, options};
+use crate::fake_replica::{MockReplica, Script, client, options};
 
 fn registration(number: usize) -> RegisterNodeRequest {
     RegisterNodeRequest { node_id: format!("n{number}"), ..RegisterNodeRequest::default() }
@@ -34,13 +35,12 @@ async fn list(client: &Client) -> Result<String, CallError> {
     Ok(answer.endpoint.to_string())
 }
 
-/// Without it the death of one replica would be the death of every client that named it.
 #[tokio::test]
-async fn calls_go_on_when_a_replica_is_killed_and_use_it_again_when_it_is_back() {
+async fn client_fails_over_from_killed_replica_and_reuses_it_after_restart() {
     let script = Script::new();
-    let toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
-    let client = client(&toys.iter().collect::<Vec<_>>(), options());
-    let [first, second, third] = <[Toy; 3]>::try_from(toys).ok().unwrap();
+    let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options());
+    let [first, second, third] = <[MockReplica; 3]>::try_from(mocks).ok().unwrap();
     for number in 0..30 {
         register(&client, number).await.unwrap();
         list(&client).await.unwrap();
@@ -53,24 +53,26 @@ async fn calls_go_on_when_a_replica_is_killed_and_use_it_again_when_it_is_back()
         assert!(endpoint == second.address || endpoint == third.address);
     }
     assert!(clock.now().since(killed) < Duration::from_secs(1));
-    let first = Toy::start_at(address, &script, None);
+    let first = MockReplica::start_at(address, &script, None);
     script.lock().calls.clear();
     let started = clock.now();
     while script.count(&first.address, "ListNodes") == 0 {
         list(&client).await.unwrap();
-        assert!(clock.now().since(started) < Duration::from_secs(10), "never asked again");
+        assert!(
+            clock.now().since(started) < Duration::from_secs(10),
+            "the restarted replica was never called"
+        );
         clock.sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Without it every planned restart of the leader would show as failed calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_graceful_stop_of_the_leader_fails_no_call() {
+async fn graceful_leader_shutdown_fails_no_calls() {
     let script = Script::new();
-    let mut toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
-    script.lock().leader = Some(toys[0].address.clone());
+    let mut mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
+    script.lock().leader = Some(mocks[0].address.clone());
     script.lock().delay = Duration::from_millis(2);
-    let client = client(&toys.iter().collect::<Vec<_>>(), options());
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options());
     let done = Arc::new(AtomicBool::new(false));
     let answered = Arc::new(AtomicUsize::new(0));
     let callers: Vec<_> = (0..16)
@@ -88,43 +90,41 @@ async fn a_graceful_stop_of_the_leader_fails_no_call() {
         .collect();
     script.until("calls before", |state| state.calls.len() > 200).await;
     let before = answered.load(Ordering::Relaxed);
-    script.lock().leader = Some(toys[1].address.clone());
-    toys[0].stop_gracefully();
+    script.lock().leader = Some(mocks[1].address.clone());
+    mocks[0].stop_gracefully();
     script.until("calls after", |state| state.calls.len() > before + 600).await;
     done.store(true, Ordering::Relaxed);
     for caller in callers {
         caller.await.unwrap().unwrap();
     }
-    assert_eq!(client.leader_hint().as_deref(), Some(&*toys[1].address));
+    assert_eq!(client.leader_hint().as_deref(), Some(&*mocks[1].address));
 }
 
-/// Without it each write would cost a hop through a follower, and a lost leader a wait.
 #[tokio::test]
-async fn writes_follow_the_leader_and_leave_one_that_steps_down() {
+async fn writes_go_to_the_leader_and_follow_a_leader_change() {
     let script = Script::new();
-    let toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
-    let client = client(&toys.iter().collect::<Vec<_>>(), options());
-    script.lock().leader = Some(toys[1].address.clone());
+    let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options());
+    script.lock().leader = Some(mocks[1].address.clone());
     list(&client).await.unwrap();
     for number in 0..5 {
-        assert_eq!(register(&client, number).await.unwrap(), toys[1].address);
+        assert_eq!(register(&client, number).await.unwrap(), mocks[1].address);
     }
-    script.lock().leader = Some(toys[2].address.clone());
+    script.lock().leader = Some(mocks[2].address.clone());
     let error = Status::unavailable("not the leader any more");
-    script.lock().errors.push_back((toys[1].address.clone(), error));
-    assert_eq!(register(&client, 5).await.unwrap(), toys[2].address);
-    assert_eq!(register(&client, 6).await.unwrap(), toys[2].address);
+    script.lock().errors.push_back((mocks[1].address.clone(), error));
+    assert_eq!(register(&client, 5).await.unwrap(), mocks[2].address);
+    assert_eq!(register(&client, 6).await.unwrap(), mocks[2].address);
 }
 
-/// Without it a write whose answer was lost would take effect twice.
 #[tokio::test]
-async fn a_repeat_carries_the_same_request_id_and_another_call_another() {
+async fn retries_reuse_the_request_id_and_new_calls_get_a_new_one() {
     let script = Script::new();
-    let toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
-    let client = client(&toys.iter().collect::<Vec<_>>(), options());
-    for toy in &toys[..2] {
+    let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options());
+    for mock in &mocks[..2] {
         let error = Status::unavailable("the result is unknown");
-        script.lock().errors.push_back((toy.address.clone(), error));
+        script.lock().errors.push_back((mock.address.clone(), error));
     }
     while !script.lock().errors.is_empty() {
         register(&client, 0).await.unwrap();
@@ -138,32 +138,30 @@ async fn a_repeat_carries_the_same_request_id_and_another_call_another() {
     assert!(ids.iter().all(|id| id.len() == 36), "{ids:?}");
 }
 
-/// Without it a person would be told that a write was not carried out, and repeat one that was.
 #[tokio::test]
-async fn a_write_that_a_replica_is_not_sure_of_is_told_as_such() {
+async fn error_warns_when_a_write_may_have_taken_effect() {
     let script = Script::new();
-    let toy = Toy::start(&script);
-    let client = client(&[&toy], options());
+    let mock = MockReplica::start(&script);
+    let client = client(&[&mock], options());
     for (effect, unsure) in [("none", false), ("unknown", true)] {
         let metadata = [("effect".to_owned(), effect.to_owned())];
         let details = ErrorDetails::with_error_info("NO_LEADER", "navarch", metadata);
         let first = Status::with_error_details(Code::Unavailable, "in time", details);
-        let later = Status::unavailable("no leader is known; it was not carried out");
+        let later = Status::unavailable("no leader is known; it had no effect");
         let replies = std::iter::once(first).chain(std::iter::repeat_n(later, 40));
-        script.lock().errors = replies.map(|reply| (toy.address.clone(), reply)).collect();
+        script.lock().errors = replies.map(|reply| (mock.address.clone(), reply)).collect();
         let options = CallOptions::within(Duration::from_millis(300));
         let error = client.call::<RegisterNode>(registration(0), &options).await.unwrap_err();
-        let told = error.to_string();
-        assert_eq!(told.contains("may have taken effect"), unsure, "{told}");
+        let observed = error.to_string();
+        assert_eq!(observed.contains("may have taken effect"), unsure, "{observed}");
     }
 }
 
-/// Without it a refusal would be asked for again until the deadline, or lose its kind.
 #[tokio::test]
-async fn a_refusal_is_final_and_keeps_its_kind() {
+async fn rejected_call_is_not_retried_and_keeps_its_failure_kind() {
     let script = Script::new();
-    let toy = Toy::start(&script);
-    let client = client(&[&toy], options());
+    let mock = MockReplica::start(&script);
+    let client = client(&[&mock], options());
     for (status, failure) in [
         (Status::not_found("no node"), Failure::NotFound),
         (Status::permission_denied("agents only"), Failure::NotAllowed),
@@ -172,22 +170,21 @@ async fn a_refusal_is_final_and_keeps_its_kind() {
         (Status::resource_exhausted("too long"), Failure::Refused),
     ] {
         script.lock().calls.clear();
-        script.lock().errors.push_back((toy.address.clone(), status.clone()));
+        script.lock().errors.push_back((mock.address.clone(), status.clone()));
         let request = GetNodeRequest::default();
         let result = client.call::<GetNode>(request, &CallOptions::default()).await;
         let error = result.unwrap_err();
         assert_eq!(error.failure(), failure, "{error}");
         assert!(error.to_string().contains(status.message()), "{error}");
-        assert!(error.to_string().contains(&toy.address), "{error}");
+        assert!(error.to_string().contains(&mock.address), "{error}");
         assert_eq!(script.lock().calls.len(), 1);
     }
 }
 
-/// Without it a replica whose network is cut silently would hold its clients for minutes.
 #[tokio::test]
-async fn a_silent_replica_costs_about_a_second() {
+async fn unresponsive_replica_is_skipped_after_about_one_second() {
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let endpoint = silent.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -196,7 +193,7 @@ async fn a_silent_replica_costs_about_a_second() {
             held.push(stream);
         }
     });
-    let endpoints = [endpoint, toy.address.clone()];
+    let endpoints = [endpoint, mock.address.clone()];
     let client = Client::new(&endpoints, options()).unwrap();
     let clock = Clock::system();
     for _ in 0..2 {
@@ -208,12 +205,14 @@ async fn a_silent_replica_costs_about_a_second() {
     for _ in 0..20 {
         list(&client).await.unwrap();
     }
-    assert!(clock.now().since(started) < Duration::from_millis(800), "asked again at once");
+    assert!(
+        clock.now().since(started) < Duration::from_millis(800),
+        "the unresponsive replica was retried too soon"
+    );
 }
 
-/// Without it a wrong address would be waited for until the deadline and explained by nothing.
 #[tokio::test]
-async fn nobody_there_is_told_with_all_addresses_before_the_deadline() {
+async fn unreachable_group_fails_early_and_error_lists_all_addresses() {
     let endpoints = ["127.0.0.1:1", "127.0.0.1:2"].map(str::to_owned);
     let options =
         ClientOptions { unreachable_after: Some(Duration::from_millis(300)), ..options() };
@@ -226,47 +225,45 @@ async fn nobody_there_is_told_with_all_addresses_before_the_deadline() {
     assert!(!text.contains("may have taken effect"), "{text}");
 }
 
-/// Without it a slow write would look like one that never happened.
 #[tokio::test]
-async fn silence_until_the_deadline_names_the_request_id() {
+async fn write_timeout_error_includes_the_request_id() {
     let script = Script::new();
-    let toy = Toy::start(&script);
+    let mock = MockReplica::start(&script);
     script.lock().delay = Duration::from_secs(5);
-    let client = client(&[&toy], options());
+    let client = client(&[&mock], options());
     let call = CallOptions::within(Duration::from_millis(200));
     let error = client.call::<RegisterNode>(registration(0), &call).await.unwrap_err();
     assert_eq!(error.failure(), Failure::TimedOut, "{error}");
     let state = script.lock();
     let id = state.calls[0].text("navarch-request-id");
     assert!(error.to_string().contains(id), "{error}");
-    let told = state.calls[0].text("grpc-timeout").trim_end_matches('m').parse::<u32>().unwrap();
-    assert!((100..=200).contains(&told), "{told}");
+    let observed =
+        state.calls[0].text("grpc-timeout").trim_end_matches('m').parse::<u32>().unwrap();
+    assert!((100..=200).contains(&observed), "{observed}");
 }
 
-/// Without it one stalled replica would take the whole deadline although two others could answer.
 #[tokio::test]
-async fn a_try_ends_early_and_the_next_replica_answers() {
+async fn attempt_timeout_fails_over_from_a_stalled_replica() {
     let script = Script::new();
     let stalled = Script::new();
     stalled.lock().delay = Duration::from_secs(20);
-    let toys = [Toy::start(&stalled), Toy::start(&script)];
-    let client = client(&[&toys[0], &toys[1]], options());
+    let mocks = [MockReplica::start(&stalled), MockReplica::start(&script)];
+    let client = client(&[&mocks[0], &mocks[1]], options());
     let call =
         CallOptions { attempt_timeout: Duration::from_millis(200), ..CallOptions::default() };
     for number in 0..2 {
         let answer = client.call::<RegisterNode>(registration(number), &call).await.unwrap();
-        assert_eq!(*answer.endpoint, *toys[1].address);
+        assert_eq!(*answer.endpoint, *mocks[1].address);
     }
 }
 
-/// Without it a fleet's agents would each hold a connection to every replica.
 #[tokio::test]
-async fn a_sticky_client_stays_with_one_replica() {
+async fn sticky_client_stays_with_one_replica() {
     let script = Script::new();
-    let toys: Vec<_> = (0..3).map(|_| Toy::start(&script)).collect();
-    script.lock().leader = Some(toys[2].address.clone());
+    let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
+    script.lock().leader = Some(mocks[2].address.clone());
     let options = ClientOptions { balance: Balance::Sticky, ..options() };
-    let client = client(&toys.iter().collect::<Vec<_>>(), options);
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options);
     let home = list(&client).await.unwrap();
     for number in 0..6 {
         assert_eq!(register(&client, number).await.unwrap(), home);

@@ -1,11 +1,11 @@
-//! Error codes in every protocol.
+//! Tests the mapping of error codes in each protocol.
 
 use serde_json::Value;
 use tonic::Code;
 
 use crate::toy::{LEADER, Server, Setup, clients};
 
-/// From the Connect specification: gRPC's number, Connect's name, HTTP's status.
+/// Each gRPC code with its Connect name and HTTP status, from the Connect specification.
 const CODES: [(i32, &str, u16); 16] = [
     (1, "canceled", 499),
     (2, "unknown", 500),
@@ -25,9 +25,8 @@ const CODES: [(i32, &str, u16); 16] = [
     (16, "unauthenticated", 401),
 ];
 
-/// Without it a client would take one failure for another, and retry what must not be retried.
 #[tokio::test]
-async fn every_code_has_its_status_and_name() {
+async fn each_grpc_code_maps_to_its_connect_name_and_http_status() {
     let server = Server::start(Setup::default()).await;
     for (version, client) in clients() {
         for (number, name, status) in CODES {
@@ -49,9 +48,8 @@ async fn every_code_has_its_status_and_name() {
     }
 }
 
-/// Without it gRPC clients would see other codes than Connect clients do.
 #[tokio::test]
-async fn grpc_keeps_its_codes() {
+async fn grpc_clients_receive_error_codes_unchanged() {
     let server = Server::start(Setup::default()).await;
     let mut client = crate::grpc::client(&server).await;
     for (number, name, _) in CODES {

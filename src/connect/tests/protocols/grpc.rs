@@ -1,4 +1,4 @@
-//! gRPC and gRPC-Web on the same port.
+//! Tests gRPC and gRPC-Web on the shared port.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +10,7 @@ use navarch_proto::api::{
 use prost::Message as _;
 use tonic::{Code, Request, transport::Channel};
 
-use crate::toy::{LEADER, Server, Setup, TokenGate, clients};
+use crate::toy::{LEADER, Server, Setup, TokenAuthorizer, clients};
 
 pub(crate) async fn client(server: &Server) -> ControlPlaneServiceClient<Channel> {
     let client = ControlPlaneServiceClient::connect(server.url("")).await.unwrap();
@@ -21,9 +21,8 @@ fn get(node_id: &str) -> Request<api::GetNodeRequest> {
     Request::new(api::GetNodeRequest { node_id: node_id.to_owned() })
 }
 
-/// Without it the main protocol of agents and command line would be broken by the bridge in front.
 #[tokio::test]
-async fn grpc_goes_straight_through() {
+async fn grpc_calls_keep_their_metadata_and_timeout() {
     let server = Server::start(Setup::default()).await;
     let mut client = client(&server).await;
     let node = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
@@ -36,9 +35,8 @@ async fn grpc_goes_straight_through() {
     assert_eq!(answer.node.unwrap().reason, "7000000u");
 }
 
-/// Without it a stream that is open would hold up the stop of a replica, or end without a word.
 #[tokio::test]
-async fn streams_end_when_the_replica_stops() {
+async fn streams_end_with_unavailable_when_the_replica_stops() {
     let server = Server::start(Setup::default()).await;
     let mut client = OperatorServiceClient::connect(server.url("")).await.unwrap();
     let request = api::WatchEventsRequest {
@@ -56,11 +54,10 @@ async fn streams_end_when_the_replica_stops() {
     assert!(status.message().contains("stopping"), "{status}");
 }
 
-/// Without it gRPC callers could go around what Connect callers are held to.
 #[tokio::test]
-async fn grpc_is_held_to_gate_and_limits() {
+async fn grpc_calls_are_subject_to_authorization_and_size_limits() {
     let limits = Limits { request_bytes: 100_000, ..Limits::default() };
-    let gate = Arc::new(TokenGate);
+    let gate = Arc::new(TokenAuthorizer);
     let server = Server::start(Setup { limits, gate, ..Setup::default() }).await;
     let mut client = client(&server).await;
     let status = client.get_node(get("caller")).await.unwrap_err();
@@ -77,9 +74,8 @@ async fn grpc_is_held_to_gate_and_limits() {
     assert_eq!(status.code(), Code::ResourceExhausted, "{status}");
 }
 
-/// Without it browsers could not call.
 #[tokio::test]
-async fn grpc_web_is_served_over_both_versions() {
+async fn grpc_web_is_served_over_http1_and_http2() {
     let server = Server::start(Setup::default()).await;
     let message = api::GetNodeRequest { node_id: "request-id".to_owned() }.encode_to_vec();
     let mut body = vec![0, 0, 0, 0, u8::try_from(message.len()).unwrap()];
@@ -100,9 +96,8 @@ async fn grpc_web_is_served_over_both_versions() {
     }
 }
 
-/// Without it a gRPC call over HTTP/1.1 would lose its status on the way, and its caller wait for it.
 #[tokio::test]
-async fn grpc_wants_its_own_http() {
+async fn grpc_rejects_http1_get_and_unknown_services() {
     let server = Server::start(Setup::default()).await;
     let [(_, http1), (_, http2)] = clients();
     let response = http1.post(server.method("GetNode")).header("content-type", "application/grpc");

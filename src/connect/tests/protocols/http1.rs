@@ -1,4 +1,4 @@
-//! HTTP/1.1 as nobody should speak it, on the same port.
+//! Tests how the API port handles malformed HTTP/1.1.
 
 use std::time::Duration;
 
@@ -14,24 +14,25 @@ use crate::{
     toy::{Server, Setup},
 };
 
-/// What ends a test that waits for an answer in vain.
-const TOO_LONG: Duration = Duration::from_secs(20);
+/// The timeout after which a test that waits for a response fails.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// All that the server says before it ends the connection. The client says that it is through.
-async fn said(server: &Server, request: &[u8]) -> String {
+/// Sends `request`, closes the write side, and returns everything the server sends before it
+/// disconnects.
+async fn exchange(server: &Server, request: &[u8]) -> String {
     let talk = async {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
-        // A server that has heard enough may be gone before the rest of it.
+        // The server may reject the request and disconnect before all of it is written.
         let _ = stream.write_all(request).await;
         let _ = stream.shutdown().await;
         let mut answer = Vec::new();
         let _ = stream.read_to_end(&mut answer).await;
         String::from_utf8_lossy(&answer).into_owned()
     };
-    Clock::system().timeout(TOO_LONG, talk).await.expect("the server ends the connection")
+    Clock::system().timeout(TIMEOUT, talk).await.expect("the server must close the connection")
 }
 
-/// A request, and the statuses that may be its answer.
+/// A case name, a raw request and its acceptable HTTP statuses.
 type Case = (&'static str, Vec<u8>, &'static [&'static str]);
 
 fn wrong_lines() -> Vec<Case> {
@@ -39,12 +40,12 @@ fn wrong_lines() -> Vec<Case> {
         ("no version", b"GET /healthz\r\n\r\n".to_vec(), &["400"]),
         ("HTTP/1.2", b"GET /healthz HTTP/1.2\r\nhost: a\r\n\r\n".to_vec(), &["400", "505"]),
         ("HTTP/3", b"GET /healthz HTTP/3.0\r\nhost: a\r\n\r\n".to_vec(), &["400", "505"]),
-        ("a method of signs", b"G(T /healthz HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["400"]),
         (
-            "a method in small letters",
-            b"get /healthz HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(),
-            &["405"],
+            "a method with invalid characters",
+            b"G(T /healthz HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(),
+            &["400"],
         ),
+        ("a lowercase method", b"get /healthz HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["405"]),
         ("no path", b"GET  HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["400"]),
         (
             "a path that is not UTF-8",
@@ -58,12 +59,12 @@ fn wrong_lines() -> Vec<Case> {
             &["404"],
         ),
         (
-            "a path that leads up",
+            "a path traversal",
             b"GET /../../etc/passwd HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(),
             &["404"],
         ),
-        ("a tunnel", b"CONNECT a:1 HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["404", "405"]),
-        ("every path", b"OPTIONS * HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["404", "405"]),
+        ("a CONNECT request", b"CONNECT a:1 HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["404", "405"]),
+        ("an asterisk target", b"OPTIONS * HTTP/1.1\r\nhost: a\r\n\r\n".to_vec(), &["404", "405"]),
     ]
 }
 
@@ -80,8 +81,8 @@ fn wrong_headers_and_bodies() -> Vec<Case> {
         ("a name with a space", post("x y: a\r\n", "").into_bytes(), &["400"]),
         ("a folded header", post("x: a\r\n b\r\n", "").into_bytes(), &["400"]),
         ("a header without a colon", post("x\r\n", "").into_bytes(), &["400"]),
-        ("a length that is none", post("content-length: ten\r\n", "").into_bytes(), &["400"]),
-        ("a length below nothing", post("content-length: -1\r\n", "").into_bytes(), &["400"]),
+        ("a non-numeric length", post("content-length: ten\r\n", "").into_bytes(), &["400"]),
+        ("a negative length", post("content-length: -1\r\n", "").into_bytes(), &["400"]),
         (
             "a length of 2^64",
             post("content-length: 18446744073709551616\r\n", "").into_bytes(),
@@ -93,12 +94,12 @@ fn wrong_headers_and_bodies() -> Vec<Case> {
             &["400"],
         ),
         (
-            "another coding before chunks",
+            "an unsupported transfer encoding",
             post("transfer-encoding: gzip, x\r\n", "").into_bytes(),
             &["400"],
         ),
         (
-            "a chunk whose size is none",
+            "an invalid chunk size",
             post("transfer-encoding: chunked\r\n", "zz\r\n{}\r\n0\r\n\r\n").into_bytes(),
             &["400"],
         ),
@@ -124,23 +125,21 @@ fn wrong_headers_and_bodies() -> Vec<Case> {
     ]
 }
 
-/// Without it a broken or hostile client of HTTP/1.1 would be left waiting, or be taken for two.
 #[tokio::test]
-async fn wrong_requests_are_refused() {
+async fn malformed_http1_requests_are_rejected() {
     let server = Server::start(Setup::default()).await;
     for (case, request, statuses) in wrong_lines().into_iter().chain(wrong_headers_and_bodies()) {
-        let answer = said(&server, &request).await;
+        let answer = exchange(&server, &request).await;
         let status = answer.strip_prefix("HTTP/1.1 ").and_then(|rest| rest.get(..3));
-        // An end without a word is an answer as well where no request was ever read.
+        // Closing the connection without a response also counts as a rejection.
         let refused = status.map_or(answer.is_empty(), |status| statuses.contains(&status));
         assert!(refused, "{case}: {answer:?}");
     }
-    serves(&server, "after all of them").await;
+    serves(&server, "after all cases").await;
 }
 
-/// Without it a proxy and a replica could disagree about where a request ends, and one client's words become another's call.
 #[tokio::test]
-async fn a_request_has_one_end() {
+async fn conflicting_length_headers_cannot_smuggle_a_request() {
     let server = Server::start(Setup::default()).await;
     let hidden = "GET /healthz HTTP/1.1\r\nhost: a\r\n\r\n";
     let head = format!("POST {GET} HTTP/1.1\r\nhost: a\r\ncontent-type: application/json\r\n");
@@ -152,14 +151,13 @@ async fn a_request_has_one_end() {
         format!("content-length: {length}\r\ntransfer-encoding: xchunked\r\n"),
     ] {
         let answer =
-            said(&server, format!("{head}{headers}\r\n0\r\n\r\n{hidden}").as_bytes()).await;
+            exchange(&server, format!("{head}{headers}\r\n0\r\n\r\n{hidden}").as_bytes()).await;
         assert!(!answer.contains("ok\n"), "{headers}: {answer}");
     }
 }
 
-/// Without it whoever sends a byte now and then could hold all connections.
 #[tokio::test]
-async fn a_request_a_byte_at_a_time_is_given_up() {
+async fn request_sent_one_byte_at_a_time_times_out() {
     let mut setup = Setup::default();
     setup.listener.idle_timeout = Duration::from_millis(300);
     setup.listener.max_connections = 40;
@@ -180,7 +178,10 @@ async fn a_request_a_byte_at_a_time_is_given_up() {
             }
         });
     }
-    serves(&server, "beside them").await;
+    serves(&server, "during the slow requests").await;
     let ended = async { while dribbling.join_next().await.is_some() {} };
-    Clock::system().timeout(TOO_LONG, ended).await.expect("each is ended by the server");
+    Clock::system()
+        .timeout(TIMEOUT, ended)
+        .await
+        .expect("the server must close every slow connection");
 }

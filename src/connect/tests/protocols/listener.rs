@@ -1,4 +1,4 @@
-//! Connections: many, silent, slow, encrypted, and at the end of a replica's life.
+//! Tests connection handling: limits, timeouts, TLS and shutdown.
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
@@ -32,13 +32,12 @@ async fn healthy(client: &reqwest::Client, server: &Server) -> bool {
     response.is_ok_and(|response| response.status().is_success())
 }
 
-/// Whether the server ends the connection soon.
+/// Returns whether the server closes the connection within a few seconds.
 async fn ends(stream: &mut TcpStream) -> bool {
     let mut bytes = Vec::new();
     soon(stream.read_to_end(&mut bytes)).await.is_ok()
 }
 
-/// Without it connections that say nothing, or stop in the middle of a word, would pile up.
 #[tokio::test]
 async fn silent_and_slow_connections_are_closed() {
     let server = start(|config| {
@@ -60,9 +59,8 @@ async fn silent_and_slow_connections_are_closed() {
     }
 }
 
-/// Without it a fleet's idle connections would keep others out, or bring the replica down.
 #[tokio::test]
-async fn a_thousand_idle_connections_do_no_harm() {
+async fn server_stays_responsive_with_a_thousand_idle_connections() {
     let server = start(|_| {}).await;
     let mut idle = Vec::new();
     for _ in 0..1_000 {
@@ -73,9 +71,8 @@ async fn a_thousand_idle_connections_do_no_harm() {
     }
 }
 
-/// Without it connections would be bounded by the memory of the machine alone.
 #[tokio::test]
-async fn connections_over_the_limit_are_closed_at_once() {
+async fn connections_over_the_limit_are_closed_immediately() {
     let server = start(|config| config.max_connections = 2).await;
     let first = TcpStream::connect(server.address).await.unwrap();
     let _second = TcpStream::connect(server.address).await.unwrap();
@@ -83,7 +80,7 @@ async fn connections_over_the_limit_are_closed_at_once() {
     assert!(ends(&mut third).await);
     drop(first);
     let [(_, client), _] = clients();
-    // The place comes free once the server has seen the end of the first.
+    // The slot is freed only after the server notices that the first connection has closed.
     let freed = async {
         while !healthy(&client, &server).await {
             tokio::task::yield_now().await;
@@ -92,9 +89,8 @@ async fn connections_over_the_limit_are_closed_at_once() {
     soon(freed).await.unwrap();
 }
 
-/// Without it one request's headers could fill the memory of a replica.
 #[tokio::test]
-async fn long_headers_are_refused() {
+async fn oversized_headers_are_rejected() {
     let server = start(|_| {}).await;
     for (version, client) in clients() {
         let request = client.get(server.url("/healthz"));
@@ -105,9 +101,8 @@ async fn long_headers_are_refused() {
     }
 }
 
-/// Without it an operator would have to guess why a replica does not start.
 #[tokio::test]
-async fn a_port_that_cannot_be_opened_is_explained() {
+async fn bind_error_names_the_address_and_the_fix() {
     let server = start(|_| {}).await;
     let taken = server.address.to_string();
     let port = format!(":{}", server.address.port());
@@ -128,9 +123,8 @@ async fn a_port_that_cannot_be_opened_is_explained() {
     assert!(every.address().ip().is_unspecified());
 }
 
-/// Without it a restart would cut off calls that were about to be answered, or wait for idle clients.
 #[tokio::test]
-async fn a_stop_ends_idle_connections_and_waits_for_calls() {
+async fn shutdown_waits_for_calls_until_the_drain_timeout() {
     let mut server = start(|config| config.drain = Duration::from_millis(700)).await;
     let all = clients();
     for (version, client) in &all {
@@ -143,7 +137,7 @@ async fn a_stop_ends_idle_connections_and_waits_for_calls() {
         tokio::spawn(request.body(r#"{"nodeId":"never"}"#).send())
     };
     let (answered, cut_off) = (call("400"), call("60000"));
-    // Both calls are under way once their requests have been read; there is nothing to see that by.
+    // There is no signal that the server has read both requests, so the test sleeps.
     Clock::system().sleep(Duration::from_millis(200)).await;
     server.stopping.cancel();
     assert_eq!(answered.await.unwrap().unwrap().status(), 504);
@@ -152,9 +146,8 @@ async fn a_stop_ends_idle_connections_and_waits_for_calls() {
     assert!(TcpStream::connect(server.address).await.is_err());
 }
 
-/// Without it a stop would always take the whole time that calls may take to end.
 #[tokio::test]
-async fn a_stop_without_calls_is_quick() {
+async fn shutdown_without_calls_does_not_wait_for_the_drain_timeout() {
     let mut server = start(|config| config.drain = Duration::from_secs(60)).await;
     for (version, client) in clients() {
         assert!(healthy(&client, &server).await, "{version}");
@@ -164,7 +157,8 @@ async fn a_stop_without_calls_is_quick() {
     soon(&mut server.serving).await.unwrap().unwrap();
 }
 
-/// A certificate of `name`, and the files of it and of its key.
+/// Creates a self-signed certificate for `name`, and returns it with the paths of its certificate
+/// and key files.
 fn certified(folder: &TempDir, name: &str) -> (CertifiedKey<KeyPair>, [PathBuf; 2]) {
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     let paths = [format!("{name}.pem"), format!("{name}.key")];
@@ -174,9 +168,8 @@ fn certified(folder: &TempDir, name: &str) -> (CertifiedKey<KeyPair>, [PathBuf; 
     (made, paths)
 }
 
-/// Without it TLS clients of either version of HTTP could not agree on one, or not connect at all.
 #[tokio::test]
-async fn tls_offers_both_versions() {
+async fn tls_negotiates_http2_and_http1() {
     let folder = tempfile::tempdir().unwrap();
     let (made, [certificate, key]) = certified(&folder, "localhost");
     let tls = load_tls(&certificate, &key).unwrap();
@@ -203,9 +196,8 @@ async fn tls_offers_both_versions() {
     }
 }
 
-/// Without it whoever forgets the `s` of `https` sees a connection that ends without a word.
 #[tokio::test]
-async fn plain_http_to_a_tls_port_is_told() {
+async fn plain_http_to_a_tls_port_gets_a_hint_to_use_https() {
     let folder = tempfile::tempdir().unwrap();
     let (_, [certificate, key]) = certified(&folder, "localhost");
     let tls = load_tls(&certificate, &key).unwrap();
@@ -215,9 +207,8 @@ async fn plain_http_to_a_tls_port_is_told() {
     assert!(response.text().await.unwrap().contains("https://"));
 }
 
-/// Without it an operator with a wrong certificate file would have to guess which and why.
 #[test]
-fn wrong_certificates_are_explained() {
+fn tls_load_error_describes_the_problem() {
     let folder = tempfile::tempdir().unwrap();
     let [mine, other] = ["a", "b"].map(|name| certified(&folder, name).1);
     let missing = folder.path().join("missing.pem");

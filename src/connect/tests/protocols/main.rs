@@ -1,9 +1,9 @@
-//! The public port as clients see it: every protocol over real sockets, against a toy control plane.
+//! Tests every protocol of the API port over real sockets, against a stub control plane.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
-    reason = "an assumption that fails is a test that fails"
+    reason = "a failed assumption should fail the test"
 )]
 
 mod errors;

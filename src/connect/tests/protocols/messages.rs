@@ -1,4 +1,4 @@
-//! Messages that are not what their frames, or their coding, say.
+//! Tests messages with invalid framing or compression.
 
 use std::io::Write as _;
 
@@ -27,9 +27,8 @@ fn message(flags: u8, length: u32, bytes: &[u8]) -> Vec<u8> {
     [&[flags][..], &length.to_be_bytes(), bytes].concat()
 }
 
-/// Without it a few kilobytes of gzip, sent as often as one likes, could fill the memory of a replica.
 #[tokio::test]
-async fn what_grows_beyond_the_limit_is_refused() {
+async fn gzip_body_that_expands_beyond_the_limit_is_rejected() {
     let limits = Limits { request_bytes: 1_000_000, ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     let bomb = packed(&vec![b' '; 50_000_000]);
@@ -42,7 +41,7 @@ async fn what_grows_beyond_the_limit_is_refused() {
             (GET, JSON, "content-encoding", &bomb, 429, "resource_exhausted"),
             (GET, PROTO, "content-encoding", &bomb, 429, "resource_exhausted"),
             (GET, JSON, "content-encoding", &many, 429, "resource_exhausted"),
-            // What is in it is gzip once more, which is no JSON.
+            // Only one gzip layer is removed, and the inner layer is not valid JSON.
             (GET, JSON, "content-encoding", &twice, 400, "invalid_argument"),
             (
                 STREAM,
@@ -60,25 +59,25 @@ async fn what_grows_beyond_the_limit_is_refused() {
             assert!(answer.contains(text), "{version} {path} {content_type}: {answer}");
         }
     }
-    serves(&server, "after them").await;
+    serves(&server, "after the gzip bombs").await;
 }
 
-/// What the body of a gRPC call may be that it must not be.
+/// Returns malformed gRPC request bodies, each with a case name.
 fn wrong_bodies() -> Vec<(&'static str, Vec<u8>)> {
     let get = api::GetNodeRequest { node_id: "m0".to_owned() }.encode_to_vec();
     let length = u32::try_from(get.len()).unwrap();
     let whole = message(0, length, &get);
     vec![
         ("nothing", Vec::new()),
-        ("a part of a head", vec![0, 0, 0]),
-        ("a head alone", message(0, 10, &[])),
+        ("a partial frame header", vec![0, 0, 0]),
+        ("a frame header without a message", message(0, 10, &[])),
         ("a message that is cut short", message(0, 100, b"abc")),
         ("a message of 4 GiB", message(0, u32::MAX, b"abc")),
-        ("flags that nobody knows", message(0x80, length, &get)),
+        ("unknown flags", message(0x80, length, &get)),
         ("a compressed message without a coding", message(1, length, &get)),
         ("two messages", [whole.clone(), whole.clone()].concat()),
         ("something after the message", [whole, vec![0]].concat()),
-        ("bytes that are no message", message(0, 4, &[0xff; 4])),
+        ("invalid protobuf", message(0, 4, &[0xff; 4])),
         ("text that is not UTF-8", message(0, 4, &[10, 2, 0xff, 0xfe])),
         (
             "a field that is longer than the message",
@@ -88,9 +87,8 @@ fn wrong_bodies() -> Vec<(&'static str, Vec<u8>)> {
     ]
 }
 
-/// Without it a message that is cut short, or longer than any, would be waited for, or end the calls beside it.
 #[tokio::test]
-async fn wrong_grpc_messages_are_answered() {
+async fn malformed_grpc_messages_get_a_response_instead_of_hanging() {
     let server = Server::start(Setup::default()).await;
     let mut raw = Raw::open(server.address, &[]).await;
     let mut stream = 1;
@@ -100,13 +98,14 @@ async fn wrong_grpc_messages_are_answered() {
             let path = if content_type.contains("connect") { STREAM } else { GET };
             let opening = frame(HEADERS, END_HEADERS, stream, &head(path, content_type, &[]));
             raw.write(&[opening, frame(DATA, END_STREAM, stream, &body)].concat()).await;
-            raw.until(|said| matches!(said, Said::Headers | Said::Reset)).await;
+            raw.until(|received| matches!(received, Received::Headers | Received::Reset)).await;
             stream += 2;
         }
     }
-    // And what the length says at once is not waited for: the rest of it never comes.
+    // An oversized declared length must be rejected immediately, without waiting for the rest of
+    // the body.
     let opening = frame(HEADERS, END_HEADERS, stream, &head(GET, GRPC, &[]));
     raw.write(&[opening, frame(DATA, 0, stream, &message(0, u32::MAX, b"abc"))].concat()).await;
-    raw.until(|said| matches!(said, Said::Headers | Said::Reset)).await;
-    serves(&server, "after all of them").await;
+    raw.until(|received| matches!(received, Received::Headers | Received::Reset)).await;
+    serves(&server, "after all cases").await;
 }

@@ -1,17 +1,16 @@
-//! Clients that nobody here wrote; `tests/peers/install.sh` installs them.
+//! Tests interoperability with third-party clients, which `tests/peers/install.sh` installs.
 
 use std::{process::Stdio, sync::Arc};
 
 use tokio::process::Command;
 
-use crate::toy::{Server, Setup, TokenGate};
+use crate::toy::{Server, Setup, TokenAuthorizer};
 
-/// Without it we could speak protocols of our own making on both sides and not notice.
 #[tokio::test]
-async fn foreign_clients_agree_with_each_other() {
+async fn third_party_clients_get_consistent_results() {
     let python = navarch_testing::workspace_path("target/peers/bin/python");
     if !python.exists() {
-        // Past the test harness, which would swallow it.
+        // Writing directly to stderr bypasses the test harness's output capture.
         let _ = std::io::Write::write_all(
             &mut std::io::stderr(),
             b"SKIPPED: grpcio and buf curl against our port; run tests/peers/install.sh first\n",
@@ -21,8 +20,11 @@ async fn foreign_clients_agree_with_each_other() {
     let nodes = crate::toy::Nodes::default();
     let mut servers = Vec::new();
     for _ in 0..3 {
-        let setup =
-            Setup { nodes: Arc::clone(&nodes), gate: Arc::new(TokenGate), ..Setup::default() };
+        let setup = Setup {
+            nodes: Arc::clone(&nodes),
+            gate: Arc::new(TokenAuthorizer),
+            ..Setup::default()
+        };
         servers.push(Server::start(setup).await);
     }
     let urls: Vec<_> = servers.iter().map(|server| server.url("")).collect();

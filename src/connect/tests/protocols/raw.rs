@@ -1,4 +1,4 @@
-//! Connections whose client writes frames of HTTP/2 by hand (RFC 9113), as no library would.
+//! A raw HTTP/2 client (RFC 9113) that can send frames that no library would.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -22,23 +22,23 @@ pub(crate) const WINDOW_UPDATE: u8 = 8;
 pub(crate) const CONTINUATION: u8 = 9;
 
 pub(crate) const END_STREAM: u8 = 1;
-/// Of settings and pings: an answer.
+/// The acknowledgment flag of SETTINGS and PING frames.
 pub(crate) const ACK: u8 = 1;
 pub(crate) const END_HEADERS: u8 = 4;
 pub(crate) const PADDED: u8 = 8;
 
-/// What ends a test that waits for an answer in vain.
-const TOO_LONG: Duration = Duration::from_secs(20);
+/// The timeout after which a test that waits for the server fails.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long a flood waits for room.
-const ENOUGH: Duration = Duration::from_secs(1);
+/// How long a flood waits for a blocked write.
+const FLOOD_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A frame with its length put right.
+/// Encodes a frame with the correct length.
 pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     framed(u32::try_from(payload.len()).unwrap(), (kind, flags, stream), payload)
 }
 
-/// A frame that says that it has `length` bytes.
+/// Encodes a frame that declares `length` bytes, regardless of the payload's size.
 pub(crate) fn framed(length: u32, (kind, flags, stream): (u8, u8, u32), payload: &[u8]) -> Vec<u8> {
     let mut bytes = length.to_be_bytes()[1..].to_vec();
     bytes.extend([kind, flags]);
@@ -47,7 +47,7 @@ pub(crate) fn framed(length: u32, (kind, flags, stream): (u8, u8, u32), payload:
     bytes
 }
 
-/// Headers without compression: each a literal that enters no table (RFC 7541, section 6.2.2).
+/// Encodes headers as uncompressed HPACK literals without indexing (RFC 7541, section 6.2.2).
 pub(crate) fn block(headers: &[(&str, &[u8])]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in headers {
@@ -60,7 +60,7 @@ pub(crate) fn block(headers: &[(&str, &[u8])]) -> Vec<u8> {
     block
 }
 
-/// An integer with a prefix of seven bits (RFC 7541, section 5.1).
+/// Appends an HPACK integer with a 7-bit prefix (RFC 7541, section 5.1).
 fn integer(mut number: usize, out: &mut Vec<u8>) {
     if number < 127 {
         return out.push(u8::try_from(number).unwrap());
@@ -74,7 +74,7 @@ fn integer(mut number: usize, out: &mut Vec<u8>) {
     out.push(u8::try_from(number).unwrap());
 }
 
-/// The head of a call of `path`, with more headers.
+/// Encodes the header block for a call to `path`, followed by the headers in `more`.
 pub(crate) fn head(path: &str, content_type: &str, more: &[(&str, &[u8])]) -> Vec<u8> {
     let mut headers: Vec<(&str, &[u8])> = vec![
         (":method", b"POST"),
@@ -88,34 +88,35 @@ pub(crate) fn head(path: &str, content_type: &str, more: &[(&str, &[u8])]) -> Ve
     block(&headers)
 }
 
-/// What the server said to a stream, or to the connection.
+/// A frame received from the server, or the end of the connection.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Said {
-    /// The connection is over.
+pub(crate) enum Received {
+    /// The connection is closed.
     End,
     GoAway,
     Reset,
-    /// Headers, or trailers, of an answer. They are compressed, and nobody here reads them.
+    /// Response headers or trailers. Their content is not decoded.
     Headers,
     Data(Vec<u8>),
-    /// An acknowledgement of a ping.
+    /// A ping acknowledgment.
     Pong,
-    /// Anything that is no answer.
+    /// Any other frame.
     Other,
 }
 
-/// A client's end of a connection.
+/// A raw client connection.
 pub(crate) struct Raw(pub(crate) TcpStream);
 
 impl Raw {
-    /// Sends `bytes` and nothing else; the server may be gone before they are through.
+    /// Connects and sends only `bytes`. A write error is ignored, because the server may disconnect
+    /// early.
     pub(crate) async fn send(address: SocketAddr, bytes: &[u8]) -> Self {
         let mut raw = Self(TcpStream::connect(address).await.unwrap());
         raw.write(bytes).await;
         raw
     }
 
-    /// A connection with the given settings.
+    /// Opens an HTTP/2 connection with the given settings.
     pub(crate) async fn open(address: SocketAddr, settings: &[(u16, u32)]) -> Self {
         let mut payload = Vec::new();
         for (name, value) in settings {
@@ -126,57 +127,58 @@ impl Raw {
         Self::send(address, &opening.concat()).await
     }
 
-    /// Whether the server has taken them.
+    /// Writes `bytes` and returns whether the write succeeded.
     pub(crate) async fn write(&mut self, bytes: &[u8]) -> bool {
-        let written = Clock::system().timeout(TOO_LONG, self.0.write_all(bytes)).await;
-        written.expect("the server reads, or ends the connection").is_ok()
+        let written = Clock::system().timeout(TIMEOUT, self.0.write_all(bytes)).await;
+        written.expect("the server must read or close the connection").is_ok()
     }
 
-    /// Whether the server has taken them, or may yet: one that takes nothing more for a while has had enough too.
+    /// Writes `bytes`, and returns false if the connection is closed or the server has stopped
+    /// reading.
     pub(crate) async fn write_if_room(&mut self, bytes: &[u8]) -> bool {
-        let written = Clock::system().timeout(ENOUGH, self.0.write_all(bytes)).await;
+        let written = Clock::system().timeout(FLOOD_WRITE_TIMEOUT, self.0.write_all(bytes)).await;
         written.is_ok_and(|written| written.is_ok())
     }
 
-    /// The next frame.
-    pub(crate) async fn hear(&mut self) -> Said {
-        let heard = Clock::system().timeout(TOO_LONG, self.next()).await;
-        heard.expect("the server says something")
+    /// Receives the next frame. Panics on timeout.
+    pub(crate) async fn receive(&mut self) -> Received {
+        let result = Clock::system().timeout(TIMEOUT, self.next()).await;
+        result.expect("the server must send a frame or disconnect")
     }
 
-    async fn next(&mut self) -> Said {
+    async fn next(&mut self) -> Received {
         let mut head = [0; 9];
         if self.0.read_exact(&mut head).await.is_err() {
-            return Said::End;
+            return Received::End;
         }
         let length = u32::from_be_bytes([0, head[0], head[1], head[2]]);
         let mut payload = vec![0; usize::try_from(length).unwrap()];
         if self.0.read_exact(&mut payload).await.is_err() {
-            return Said::End;
+            return Received::End;
         }
         match (head[3], head[4]) {
-            (DATA, _) => Said::Data(payload),
-            (HEADERS, _) => Said::Headers,
-            (RST_STREAM, _) => Said::Reset,
-            (GOAWAY, _) => Said::GoAway,
-            (PING, ACK) => Said::Pong,
-            _ => Said::Other,
+            (DATA, _) => Received::Data(payload),
+            (HEADERS, _) => Received::Headers,
+            (RST_STREAM, _) => Received::Reset,
+            (GOAWAY, _) => Received::GoAway,
+            (PING, ACK) => Received::Pong,
+            _ => Received::Other,
         }
     }
 
-    /// Reads on until the server says something that `wanted` is.
-    pub(crate) async fn until(&mut self, wanted: impl Fn(&Said) -> bool) -> Said {
+    /// Reads frames until one matches `wanted`, and returns it.
+    pub(crate) async fn until(&mut self, wanted: impl Fn(&Received) -> bool) -> Received {
         loop {
-            let said = self.hear().await;
-            if wanted(&said) {
-                return said;
+            let received = self.receive().await;
+            if wanted(&received) {
+                return received;
             }
-            assert_ne!(said, Said::End, "the connection is over");
+            assert_ne!(received, Received::End, "the connection closed unexpectedly");
         }
     }
 
-    /// Reads on until the connection is over.
+    /// Reads frames until the connection closes.
     pub(crate) async fn end(&mut self) {
-        while self.hear().await != Said::End {}
+        while self.receive().await != Received::End {}
     }
 }

@@ -1,4 +1,4 @@
-//! Requests that are wrong, and what their callers are told.
+//! Tests the errors returned for invalid requests.
 
 use http::Method;
 
@@ -7,9 +7,8 @@ use crate::{
     toy::{Server, Setup},
 };
 
-/// Without it a caller of a malformed message would get no answer, a wrong code, or no hint at what is wrong.
 #[tokio::test]
-async fn wrong_messages_are_refused() {
+async fn malformed_message_is_rejected_with_a_descriptive_error() {
     let server = Server::start(Setup::default()).await;
     let invalid = r#"{"code":"invalid_argument","message":"#;
     let cases: [(&str, &str, &[u8], u16, &str); 7] = [
@@ -19,7 +18,7 @@ async fn wrong_messages_are_refused() {
         (GET, JSON, b"{\"nodeId\":\"\xff\"}", 400, "not UTF-8"),
         (GET, PROTO, b"\x0a\xff", 400, invalid),
         (GET, PROTO, b"\x0a\x01\xff", 400, "node_id"),
-        // Not the caller's fault, though the code is the same as the codec's.
+        // A handler's internal error must stay 500, although decode errors use the same gRPC code.
         (REPORT, JSON, b"{}", 500, "a bug of the handler's own"),
     ];
     for (path, content_type, body, status, text) in cases {
@@ -29,9 +28,8 @@ async fn wrong_messages_are_refused() {
     }
 }
 
-/// Without it a mistyped header would be passed over in silence.
 #[tokio::test]
-async fn wrong_headers_are_refused() {
+async fn invalid_connect_headers_are_rejected() {
     let server = Server::start(Setup::default()).await;
     let cases = [
         ("content-encoding", "br", 501, "gzip"),
@@ -48,9 +46,8 @@ async fn wrong_headers_are_refused() {
     }
 }
 
-/// Without it a client with the wrong method, path or content type would not learn the right one.
 #[tokio::test]
-async fn wrong_ways_to_call_are_refused() {
+async fn wrong_method_path_or_content_type_is_rejected() {
     let server = Server::start(Setup::default()).await;
     let [nope, unserved] =
         ["/navarch.ControlPlaneService/Nope", "/navarch.ReplicaService/ListReplicas"];

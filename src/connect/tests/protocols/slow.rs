@@ -1,4 +1,4 @@
-//! Callers and handlers that take their time.
+//! Tests deadlines and timeouts with slow clients and handlers.
 
 use std::time::Duration;
 
@@ -11,9 +11,8 @@ use tokio::{
 
 use crate::toy::{Server, Setup, clients};
 
-/// Without it a handler that hangs would hold its caller beyond the caller's own limit.
 #[tokio::test]
-async fn a_deadline_ends_a_call() {
+async fn hanging_handler_fails_with_deadline_exceeded() {
     let server = Server::start(Setup::default()).await;
     for (version, client) in clients() {
         let response = client
@@ -30,25 +29,24 @@ async fn a_deadline_ends_a_call() {
     }
 }
 
-/// Without it a deadline would begin only once the request has come, which a slow caller decides.
 #[tokio::test]
-async fn a_deadline_counts_the_request_too() {
+async fn deadline_includes_the_time_to_receive_the_request() {
     let server = Server::start(Setup::default()).await;
     let answer = half_a_request(&server, "connect-timeout-ms: 100\r\n").await;
     assert!(answer.starts_with("HTTP/1.1 504 "), "{answer}");
     assert!(answer.contains("deadline_exceeded"), "{answer}");
 }
 
-/// Without it thousands of callers that send nothing more would each hold a call for ever.
 #[tokio::test]
-async fn a_silent_body_ends_its_call() {
+async fn idle_request_body_fails_the_call() {
     let limits = Limits { body_idle: Duration::from_millis(100), ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     let answer = half_a_request(&server, "").await;
-    assert!(answer.contains("nothing more of the request came"), "{answer}");
+    assert!(answer.contains("no request data was received"), "{answer}");
 }
 
-/// Sends the first byte of a body of 20, and reads the answer until the connection ends.
+/// Sends only the first byte of a 20-byte body, and returns everything the server sends before it
+/// disconnects.
 async fn half_a_request(server: &Server, header: &str) -> String {
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     let request = format!(
@@ -61,9 +59,10 @@ async fn half_a_request(server: &Server, header: &str) -> String {
     answer
 }
 
-/// Without it a client that is refused for its length would see a broken connection and try again.
+/// If the server stopped reading, the client would see a broken connection instead of the error,
+/// and retry.
 #[tokio::test]
-async fn a_refused_body_is_read_on() {
+async fn oversized_body_is_drained_so_the_client_receives_the_error() {
     let limits = Limits { request_bytes: 1_000_000, ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();

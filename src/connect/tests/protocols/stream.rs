@@ -1,4 +1,4 @@
-//! Connect streams.
+//! Tests server-streaming Connect calls.
 
 use navarch_proto::api;
 use prost::Message as _;
@@ -21,7 +21,7 @@ fn frames(mut body: &[u8]) -> Vec<(u8, Vec<u8>)> {
         frames.push((*flags, message.to_vec()));
         body = later;
     }
-    assert!(body.is_empty(), "torn: {body:?}");
+    assert!(body.is_empty(), "truncated frame: {body:?}");
     frames
 }
 
@@ -40,9 +40,8 @@ async fn watch(
         .unwrap()
 }
 
-/// Without it Connect clients could not watch the journal.
 #[tokio::test]
-async fn events_come_one_by_one_and_end() {
+async fn connect_stream_sends_one_frame_per_event_and_an_end_frame() {
     let server = Server::start(Setup::default()).await;
     for (version, client) in clients() {
         let request = framed(0, br#"{"since":"40"}"#);
@@ -67,9 +66,8 @@ async fn events_come_one_by_one_and_end() {
     }
 }
 
-/// Without it a client would take a stream that failed for one that ended.
 #[tokio::test]
-async fn failures_end_the_stream_by_name() {
+async fn stream_failure_is_reported_in_the_end_frame() {
     let server = Server::start(Setup::default()).await;
     let cases: [(Vec<u8>, usize, &str); 8] = [
         (framed(0, br#"{"subject":"fail"}"#), 3, "data_loss"),
@@ -99,9 +97,8 @@ async fn failures_end_the_stream_by_name() {
     }
 }
 
-/// Without it a watcher would hold its stream beyond its time limit, or through the stop of a replica.
 #[tokio::test]
-async fn endless_streams_end_by_deadline_or_stop() {
+async fn open_stream_ends_on_deadline_or_shutdown() {
     let server = Server::start(Setup::default()).await;
     let [(_, client), _] = clients();
     let request = || {

@@ -1,4 +1,4 @@
-//! Tables of requests and their answers.
+//! Helpers for table-driven request and response tests.
 
 use http::Method;
 
@@ -7,8 +7,8 @@ use crate::toy::{Server, clients};
 pub(crate) const JSON: &str = "application/json";
 pub(crate) const PROTO: &str = "application/proto";
 
-/// A request: method, path below the service, headers, body; and the answer: status, header, and a text in
-/// the body.
+/// A request (method, path, headers, body) and its expected response (status, a header, and a
+/// substring of the body).
 pub(crate) type Case<'a> =
     ((Method, &'a str, &'a [(&'a str, &'a str)], &'a [u8]), (u16, (&'a str, &'a str), &'a str));
 

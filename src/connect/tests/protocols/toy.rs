@@ -1,4 +1,4 @@
-//! A control plane that keeps nodes in a map, behind the real bridge and the real listener.
+//! A stub control plane that keeps nodes in a map, served by the real bridge and listener.
 
 use std::{
     collections::BTreeMap,
@@ -11,7 +11,7 @@ use std::{
 use axum::{Router, routing::get};
 use http::request::Parts;
 use navarch_connect::{
-    Bridge, BridgeParts, Gate, Limits, MethodTable, OpenGate,
+    Bridge, BridgeParts, CallAuthorizer, Limits, MethodTable, OpenGate,
     listener::{Listener, ListenerConfig},
 };
 use navarch_host::{Clock, SystemNetwork, SystemSpawner};
@@ -23,16 +23,16 @@ use tokio_stream::{Stream, StreamExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status, service::Routes};
 
-/// The header that names the answering replica.
+/// The response header that names the leader.
 pub(crate) const LEADER: &str = "navarch-leader";
 
 const SERVICES: [&str; 2] = ["navarch.ControlPlaneService", "navarch.OperatorService"];
 
-/// What differs from one test's server to another's.
+/// The settings of a test server.
 pub(crate) struct Setup {
     pub(crate) limits: Limits,
     pub(crate) listener: ListenerConfig,
-    pub(crate) gate: Arc<dyn Gate>,
+    pub(crate) gate: Arc<dyn CallAuthorizer>,
     pub(crate) nodes: Nodes,
 }
 
@@ -62,7 +62,7 @@ impl Drop for Server {
     }
 }
 
-/// What reqwest asks the process for.
+/// Installs the process-wide TLS crypto provider that reqwest requires.
 pub(crate) fn install_cryptography() {
     static PROVIDER: Once = Once::new();
     PROVIDER.call_once(|| {
@@ -76,7 +76,7 @@ impl Server {
         install_cryptography();
         let stopping = CancellationToken::new();
         let (clock, spawner) = (Clock::system(), SystemSpawner::current());
-        let toy = Toy { nodes: setup.nodes };
+        let toy = Stub { nodes: setup.nodes };
         let limit = setup.limits.request_bytes;
         let routes = Routes::default()
             .add_service(
@@ -111,7 +111,7 @@ impl Server {
     }
 }
 
-/// Clients of both versions of HTTP.
+/// Returns an HTTP/1.1 client and an HTTP/2 client, each with its name.
 pub(crate) fn clients() -> [(&'static str, reqwest::Client); 2] {
     let builder = || reqwest::Client::builder().timeout(Duration::from_secs(20));
     [
@@ -120,13 +120,13 @@ pub(crate) fn clients() -> [(&'static str, reqwest::Client); 2] {
     ]
 }
 
-/// Wants the token `secret`, and hands the caller's name on.
-pub(crate) struct TokenGate;
+/// An authorizer that requires the token `secret` and passes the caller's name to the handler.
+pub(crate) struct TokenAuthorizer;
 
 #[derive(Clone)]
 struct Caller(&'static str);
 
-impl Gate for TokenGate {
+impl CallAuthorizer for TokenAuthorizer {
     fn admit(&self, parts: &mut Parts) -> Result<(), Status> {
         match parts.headers.get("authorization") {
             Some(value) if value == "Bearer secret" => {
@@ -139,11 +139,11 @@ impl Gate for TokenGate {
 }
 
 #[derive(Clone)]
-struct Toy {
+struct Stub {
     nodes: Nodes,
 }
 
-/// The answer of every call, with the metadata that ours carry.
+/// Wraps `message` in a response with the leader header, as the real server does.
 fn answer<T>(message: T) -> Result<Response<T>, Status> {
     let mut response = Response::new(message);
     let metadata = response.metadata_mut();
@@ -151,7 +151,8 @@ fn answer<T>(message: T) -> Result<Response<T>, Status> {
     Ok(response)
 }
 
-/// `error-5` fails with code 5; other special ids are told in the code.
+/// Handles special node ids that trigger test behavior. For example, `error-5` fails with gRPC
+/// code 5.
 async fn special(request: &Request<api::GetNodeRequest>) -> Result<Option<String>, Status> {
     let id = request.get_ref().node_id.as_str();
     if let Some(code) = id.strip_prefix("error-") {
@@ -176,7 +177,7 @@ async fn special(request: &Request<api::GetNodeRequest>) -> Result<Option<String
 }
 
 #[tonic::async_trait]
-impl control::ControlPlaneService for Toy {
+impl control::ControlPlaneService for Stub {
     async fn register_node(
         &self,
         request: Request<api::RegisterNodeRequest>,
@@ -242,63 +243,63 @@ impl control::ControlPlaneService for Toy {
         &self,
         _: Request<api::HeartbeatRequest>,
     ) -> Result<Response<api::HeartbeatResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn get_node_commands(
         &self,
         _: Request<api::GetNodeCommandsRequest>,
     ) -> Result<Response<api::GetNodeCommandsResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn poll_commands(
         &self,
         _: Request<api::PollCommandsRequest>,
     ) -> Result<Response<api::PollCommandsResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn ack_command(
         &self,
         _: Request<api::AckCommandRequest>,
     ) -> Result<Response<api::AckCommandResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn list_nodes(
         &self,
         _: Request<api::ListNodesRequest>,
     ) -> Result<Response<api::ListNodesResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn issue_command(
         &self,
         _: Request<api::IssueCommandRequest>,
     ) -> Result<Response<api::IssueCommandResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn list_instances(
         &self,
         _: Request<api::ListInstancesRequest>,
     ) -> Result<Response<api::ListInstancesResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 
     async fn get_instance(
         &self,
         _: Request<api::GetInstanceRequest>,
     ) -> Result<Response<api::GetInstanceResponse>, Status> {
-        Err(Status::unimplemented("no toy"))
+        Err(Status::unimplemented("not implemented by the stub"))
     }
 }
 
 macro_rules! no_toy {
     ($($name:ident: $request:ident -> $response:ident;)*) => {
         #[tonic::async_trait]
-        impl operator::OperatorService for Toy {
+        impl operator::OperatorService for Stub {
             type WatchEventsStream =
                 Pin<Box<dyn Stream<Item = Result<api::FleetEvent, Status>> + Send>>;
 
@@ -313,7 +314,7 @@ macro_rules! no_toy {
                 &self,
                 _: Request<api::$request>,
             ) -> Result<Response<api::$response>, Status> {
-                Err(Status::unimplemented("no toy"))
+                Err(Status::unimplemented("not implemented by the stub"))
             })*
         }
     };
@@ -344,8 +345,8 @@ no_toy! {
     get_fleet_status: GetFleetStatusRequest -> GetFleetStatusResponse;
 }
 
-/// Three events, and then by the subject: the end, an error, or nothing more. From event 0 on it is endless as
-/// ours is.
+/// Streams three events, then ends, fails or stays open depending on the subject. An unfiltered
+/// watch from event 0 stays open, like the real one.
 fn watch(request: api::WatchEventsRequest) -> Result<Watched, Status> {
     if request.subject == "refuse" {
         return Err(Status::permission_denied("not for you"));

@@ -1,4 +1,4 @@
-//! Unary Connect calls: method, path, headers and body, and what comes back.
+//! Tests unary Connect calls.
 
 use std::io::Write as _;
 
@@ -11,7 +11,7 @@ use reqwest::Response;
 use serde_json::Value;
 
 use crate::table::{GET, JSON, PROTO, REGISTER, TYPE, run};
-use crate::toy::{LEADER, Server, Setup, TokenGate, clients};
+use crate::toy::{LEADER, Server, Setup, TokenAuthorizer, clients};
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
@@ -19,9 +19,8 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// Without it existing agents and `curl` users could not call, or be answered in another form than they know.
 #[tokio::test]
-async fn calls_are_answered() {
+async fn unary_calls_support_json_protobuf_gzip_and_metadata() {
     let server = Server::start(Setup::default()).await;
     let register = br#"{"node_id":"n","gpus":[{"index":1,"memoryTotal":"5"}],"unknown":[1]}"#;
     let packed = gzip(br#"{"nodeId":"n"}"#);
@@ -64,9 +63,8 @@ async fn calls_are_answered() {
     .await;
 }
 
-/// Without it caches and browsers could not read, or could change something by following a link.
 #[tokio::test]
-async fn safe_methods_are_served_by_get() {
+async fn read_only_methods_can_be_called_with_get() {
     let server = Server::start(Setup::default()).await;
     let json = (TYPE, JSON);
     let register = (Method::POST, REGISTER, &[json][..], &br#"{"nodeId":"n"}"#[..]);
@@ -99,9 +97,8 @@ async fn get_node(client: &reqwest::Client, server: &Server, body: Vec<u8>) -> R
     request.body(body).send().await.unwrap()
 }
 
-/// Without it a long answer would cost its full length, or reach a client that cannot read it.
 #[tokio::test]
-async fn long_answers_are_compressed_on_request() {
+async fn large_responses_are_compressed_only_if_the_client_accepts_gzip() {
     let server = Server::start(Setup::default()).await;
     for (version, client) in clients() {
         for (accepts, packed) in [("gzip", true), ("br, identity", false)] {
@@ -125,9 +122,8 @@ async fn long_answers_are_compressed_on_request() {
     }
 }
 
-/// Without it one caller could fill the memory of a replica, or would not learn why it was refused.
 #[tokio::test]
-async fn messages_over_the_limit_are_refused() {
+async fn oversized_requests_and_responses_fail_with_resource_exhausted() {
     let limits = Limits { request_bytes: 100_000, answer_bytes: 1_000_000, ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     let body = |length: usize| format!(r#"{{"nodeId":"{}"}}"#, "x".repeat(length)).into_bytes();
@@ -153,13 +149,12 @@ async fn messages_over_the_limit_are_refused() {
     }
 }
 
-/// Without it callers together could hold as much memory as they like, each within its limit.
 #[tokio::test]
-async fn unfinished_requests_share_a_budget() {
+async fn request_over_the_memory_limit_is_rejected_and_frees_its_memory() {
     let limits = Limits { buffered_bytes: 50_000, ..Limits::default() };
     let server = Server::start(Setup { limits, ..Setup::default() }).await;
     for (version, client) in clients() {
-        // The second round shows that the first gave its share back.
+        // The later requests pass only if the earlier ones released their memory.
         for (length, status) in [(60_000, 503), (40_000, 404), (40_000, 404)] {
             let body = format!(r#"{{"nodeId":"{}"}}"#, "x".repeat(length)).into_bytes();
             let response = get_node(&client, &server, body).await;
@@ -168,11 +163,11 @@ async fn unfinished_requests_share_a_budget() {
     }
 }
 
-/// Without it anyone could call, or the handler would not know who did.
 #[tokio::test]
-async fn the_gate_is_asked_first() {
+async fn authorization_is_checked_before_the_request_is_parsed() {
     let server =
-        Server::start(Setup { gate: std::sync::Arc::new(TokenGate), ..Setup::default() }).await;
+        Server::start(Setup { gate: std::sync::Arc::new(TokenAuthorizer), ..Setup::default() })
+            .await;
     let json = (TYPE, JSON);
     let token = ("authorization", "Bearer secret");
     let denied = r#"{"code":"unauthenticated","message":"a bearer token is needed"}"#;

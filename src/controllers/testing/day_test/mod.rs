@@ -1,5 +1,5 @@
-//! A day of a fleet on the fake clock: every deadline and period holds to the second, in quiet hours and over
-//! a change of leader.
+//! Simulates a day on the fake clock and checks that every deadline and period is met to the
+//! second, with and without a leader change.
 
 mod scene;
 
@@ -15,11 +15,11 @@ use navarch_proto::{
 };
 use navarch_store::Author;
 
-use self::scene::{BEAT, BEAT_MS, Scene};
+use self::scene::{HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL_MS, Scene};
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3_600;
-/// How long nobody leads in a failover.
+/// How long the group has no leader during a failover, in seconds.
 const FAILOVER: u64 = 3;
 const HEARTBEAT_TIMEOUT: u64 = 90;
 
@@ -38,8 +38,8 @@ fn pool(name: &str, min_nodes: u32, max_nodes: u32) -> PoolSpec {
     }
 }
 
-/// One pool a deadline, so that they do not disturb each other. Drains wait for a workload system that never
-/// answers.
+/// Returns a configuration with one pool per deadline, so that the checks are independent. The
+/// workload system never completes a drain.
 fn spec() -> navarch_proto::fleet::FleetSpec {
     let reactive = Reactive { scale_up_at: 80.0, scale_down_at: 20.0 };
     let elastic = PoolSpec {
@@ -50,7 +50,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
         }),
         ..pool("elastic", 1, 4)
     };
-    let sold_out = PoolSpec { instance_type: "l4-1x".to_owned(), ..pool("sold-out", 0, 1) };
+    let no_capacity = PoolSpec { instance_type: "l4-1x".to_owned(), ..pool("sold-out", 0, 1) };
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     let cloud = ProviderSpec {
         name: "cloud".to_owned(),
@@ -65,19 +65,19 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
             pool("drained", 1, 2),
             pool("dumb", 0, 3),
             elastic,
-            // No room: the machine is drained before another is bought in its place.
+            // This pool has no room, so the machine is drained before its replacement is launched.
             pool("ill", 2, 2),
             pool("silent", 3, 4),
-            sold_out,
+            no_capacity,
         ],
         ..navarch_proto::fleet::FleetSpec::default()
     }
 }
 
-/// Without it a deadline could be late, early, or moved by a change of leader, and nobody would know.
 #[test]
-fn every_deadline_of_a_day_holds_to_the_second() {
-    // Without the system's timers and sockets, which nothing here may need.
+fn all_deadlines_are_met_to_the_second_over_a_simulated_day() {
+    // The runtime has no timer or I/O driver, which proves that the controllers use only the fake
+    // clock.
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(live_through_a_day());
 }
@@ -109,11 +109,11 @@ async fn live_through_a_day() {
     assert_eq!(scene.complaints(), [""; 0]);
 }
 
-/// Deadlines that began together.
+/// A set of deadlines that all started at the same time.
 struct Deadlines {
     start_ms: u64,
     silent: String,
-    last_beat_ms: u64,
+    last_heartbeat_ms: u64,
     ill: String,
     drained: String,
 }
@@ -128,8 +128,9 @@ fn scale(pool: &str, target: u32, hold_until_ms: u64) -> Kind {
 }
 
 impl Deadlines {
-    /// A machine that never registers, one that falls silent, one with an unhealthy event, a drain, a command, a
-    /// busy pool that is held for half an hour, and a pool that nothing can be bought for.
+    /// Starts one scenario per deadline: a machine that never registers, a silent node, an
+    /// unhealthy event, a drain, a command, a busy pool held for 30 minutes, and a pool without
+    /// provider capacity.
     async fn set(scene: &Scene) -> Self {
         let start_ms = scene.now_ms();
         let (silent, ill, drained) = (
@@ -137,11 +138,11 @@ impl Deadlines {
             scene.nodes("ill").remove(0),
             scene.nodes("drained").remove(0),
         );
-        scene.behaviour.dumb_pools.lock().unwrap().insert("dumb".to_owned());
+        scene.behavior.dumb_pools.lock().unwrap().insert("dumb".to_owned());
         scene.propose(scale("dumb", 1, 0)).unwrap();
         scene.propose(scale("sold-out", 1, 0)).unwrap();
-        scene.behaviour.silent.lock().unwrap().insert(silent.clone());
-        scene.behaviour.load.lock().unwrap().insert("elastic".to_owned(), 95.0);
+        scene.behavior.silent.lock().unwrap().insert(silent.clone());
+        scene.behavior.load.lock().unwrap().insert("elastic".to_owned(), 95.0);
         scene.propose(scale("elastic", 1, start_ms + 30 * MINUTE * 1_000)).unwrap();
         scene.propose(unhealthy_event(scene, &ill)).unwrap();
         let node_id = drained.clone();
@@ -156,20 +157,23 @@ impl Deadlines {
             ..QueueCommand::default()
         };
         scene.propose(Kind::QueueCommand(command)).unwrap();
-        // The digest after the last beat tells when that was.
+        // The next digest records the time of the silent node's last heartbeat.
         scene.sleep(10).await;
         let fleet = scene.fleet();
-        let last_beat_ms = fleet.last_seen(fleet.node(&silent).unwrap().number).unwrap().at.as_ms();
-        assert!(last_beat_ms <= start_ms && last_beat_ms + BEAT_MS > start_ms);
-        Self { start_ms, silent, last_beat_ms, ill, drained }
+        let last_heartbeat_ms =
+            fleet.last_seen(fleet.node(&silent).unwrap().number).unwrap().at.as_ms();
+        assert!(
+            last_heartbeat_ms <= start_ms && last_heartbeat_ms + HEARTBEAT_INTERVAL_MS > start_ms
+        );
+        Self { start_ms, silent, last_heartbeat_ms, ill, drained }
     }
 
-    /// Lives through the two hours that follow, and looks at the journal. `opened_ms` is when a new session
-    /// opened, if one did.
+    /// Advances about two hours and checks the event log. `opened_ms` is when a new session opened,
+    /// if there was a failover.
     async fn check(&self, scene: &Scene, opened_ms: Option<u64>) {
-        // The first step up is at the end of the hold; load goes before the third.
+        // The first scale-up happens when the hold ends, and the load drops before a third can.
         scene.sleep(36 * MINUTE).await;
-        scene.behaviour.load.lock().unwrap().insert("elastic".to_owned(), 5.0);
+        scene.behavior.load.lock().unwrap().insert("elastic".to_owned(), 5.0);
         scene.sleep(80 * MINUTE).await;
         self.check_loss(scene, opened_ms);
         self.check_registration(scene);
@@ -182,7 +186,7 @@ impl Deadlines {
         self.tidy(scene).await;
     }
 
-    /// That the first event since the start came that many seconds after it, to the second.
+    /// Asserts that the first matching event occurred `seconds` after the start, to the second.
     fn after(&self, scene: &Scene, kind: &str, subject: impl Fn(&str) -> bool, seconds: u64) {
         let first = self.since_start(scene, kind, subject).into_iter().next();
         assert_second(kind, first, self.start_ms + seconds * 1_000);
@@ -193,73 +197,81 @@ impl Deadlines {
         times.filter(|&at| at >= self.start_ms).collect()
     }
 
-    /// A node is lost one time-out after its last beat, or after a session that opened meanwhile; its machine is
-    /// replaced at once.
+    /// Asserts that the silent node is lost one timeout after its last heartbeat or the failover,
+    /// and is then replaced immediately.
     fn check_loss(&self, scene: &Scene, opened_ms: Option<u64>) {
-        let heard_ms = opened_ms.unwrap_or(self.last_beat_ms);
+        let seen_ms = opened_ms.unwrap_or(self.last_heartbeat_ms);
         let silent = format!("node/{}", self.silent);
         let lost = self.since_start(scene, "node-lost", |_| true);
-        assert_eq!(lost.len(), 1, "nobody else");
-        let due_ms = heard_ms + HEARTBEAT_TIMEOUT * 1_000;
+        assert_eq!(lost.len(), 1, "no other node may be lost");
+        let due_ms = seen_ms + HEARTBEAT_TIMEOUT * 1_000;
         assert_second("node-lost", lost.first().copied(), due_ms);
         let gone = self.since_start(scene, "node-terminated", |subject| subject == silent);
-        assert!(gone[0] <= lost[0] + 10_000, "its machine is given back");
+        assert!(gone[0] <= lost[0] + 10_000, "the machine must be terminated");
         let nodes = scene.nodes("silent");
-        assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "and replaced");
+        assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "the machine must be replaced");
     }
 
-    /// A machine that never registers fails one time-out after it is seen running; so does the one bought in its place, after a pause.
+    /// Asserts that a machine that never registers fails one timeout after it is seen running, and
+    /// that its replacements are launched with backoff.
     fn check_registration(&self, scene: &Scene) {
         let fleet = scene.fleet();
         let dumb: Vec<String> =
             fleet.instances_in_pool("dumb").map(|one| format!("instance/{}", one.id)).collect();
         let is_dumb = |subject: &str| dumb.iter().any(|one| one == subject);
-        let bought = self.since_start(scene, "instance-bought", is_dumb);
+        let launched = self.since_start(scene, "instance-bought", is_dumb);
         let failed = self.since_start(scene, "instance-failed", is_dumb);
         assert!(failed.len() >= 4, "{failed:?}");
         let booted = self.since_start(scene, "instance-booted", is_dumb);
         assert!(booted.len() >= failed.len(), "{booted:?}");
-        for ((bought, booted), failed) in bought.iter().zip(&booted).zip(&failed) {
+        for ((launched, booted), failed) in launched.iter().zip(&booted).zip(&failed) {
             // The provider is polled once a minute, and the machine boots for two seconds.
-            assert!(booted - bought <= (MINUTE + 3) * 1_000, "bought {bought}, booted {booted}");
+            assert!(
+                booted - launched <= (MINUTE + 3) * 1_000,
+                "launched {launched}, booted {booted}"
+            );
             assert_second("registration", Some(*failed), booted + 10 * MINUTE * 1_000);
         }
-        for (tries, (failed, bought)) in failed.iter().zip(&bought[1..]).enumerate() {
+        for (tries, (failed, launched)) in failed.iter().zip(&launched[1..]).enumerate() {
             let pause_ms = if tries == 0 { 0 } else { (2 * MINUTE * 1_000) << (tries - 1) };
-            let late_ms = (bought - failed).checked_sub(pause_ms);
-            // The provisioner looks once a second.
+            let late_ms = (launched - failed).checked_sub(pause_ms);
+            // The provisioner runs once per second.
             let on_time = late_ms.is_some_and(|late| late <= 2_000);
-            assert!(on_time, "try {tries}: failed {failed}, bought {bought}, pause {pause_ms}");
+            assert!(on_time, "try {tries}: failed {failed}, launched {launched}, pause {pause_ms}");
         }
     }
 
-    /// Ten minutes after an unhealthy event the machine is drained, and after the drain's hour replaced.
+    /// Asserts that a node is drained ten minutes after an unhealthy event, and replaced after the
+    /// one-hour drain deadline.
     fn check_illness(&self, scene: &Scene) {
         let ill = format!("node/{}", self.ill);
         self.after(scene, "node-draining", |subject| subject == ill, 10 * MINUTE);
-        // The drain's hour counts from its own beginning.
+        // The drain deadline is measured from the start of the drain.
         let began_ms = self.since_start(scene, "node-draining", |subject| subject == ill)[0];
         let drained = self.since_start(scene, "node-drained", |subject| subject == ill);
         assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
         assert!(!scene.nodes("ill").contains(&self.ill));
     }
 
-    /// The hold ends to the second, and steps are a cooldown apart, each seen at the next look.
+    /// Asserts that scaling starts when the hold ends and that steps are one cooldown apart, within
+    /// one autoscaler interval.
     fn check_scaling(&self, scene: &Scene) {
         let moves = scene.moves("elastic").into_iter();
         let decided: Vec<u64> = moves.filter(|&at| at >= self.start_ms).collect();
-        let look_ms = 30_000;
+        let interval_ms = 30_000;
         let hold_over_ms = self.start_ms + 30 * MINUTE * 1_000;
-        assert!((hold_over_ms..hold_over_ms + look_ms).contains(&decided[0]), "{decided:?}");
-        // Two up, two down; the second way down waits until the first machine is drained and gone.
+        assert!((hold_over_ms..hold_over_ms + interval_ms).contains(&decided[0]), "{decided:?}");
+        // There are two steps up and two down. The second step down waits until the first machine
+        // has drained and terminated.
         assert_eq!(decided.len(), 4);
         for (pair, apart_ms) in decided.windows(2).zip([300_000, 300_000, HOUR * 1_000]) {
             let apart = pair[1] - pair[0];
-            assert!((apart_ms..=apart_ms + look_ms).contains(&apart), "{decided:?}");
+            assert!((apart_ms..=apart_ms + interval_ms).contains(&apart), "{decided:?}");
         }
     }
 
-    /// A sold-out place is asked after 30 s, and after twice as long each time, up to half an hour.
+    /// Asserts that a launch without capacity is retried after 30 s, with the delay doubling up to
+    /// 30 minutes.
     fn check_backoff(&self, scene: &Scene) {
         let refused = self.since_start(scene, "capacity-backoff", |_| true);
         let pauses = [30, 60, 120, 240, 480, 960, 1_800, 1_800];
@@ -269,12 +281,12 @@ impl Deadlines {
         assert!(refused.len() >= 8, "{refused:?}");
     }
 
-    /// Ends what has no end of its own.
+    /// Stops the scenarios that would otherwise continue indefinitely.
     async fn tidy(&self, scene: &Scene) {
         scene.propose(scale("dumb", 0, 0)).unwrap();
-        // The next day's first order would wait for as long as this day's last, otherwise.
-        let mended = RetryPool { pool: "dumb".to_owned(), ..RetryPool::default() };
-        scene.propose(Kind::RetryPool(mended)).unwrap();
+        // The launch backoff is reset so that it does not carry over to the next round.
+        let retry = RetryPool { pool: "dumb".to_owned(), ..RetryPool::default() };
+        scene.propose(Kind::RetryPool(retry)).unwrap();
         scene.propose(scale("sold-out", 0, 0)).unwrap();
         let node_id = self.drained.clone();
         let uncordon = UncordonNode { node_id, ..UncordonNode::default() };
@@ -287,7 +299,7 @@ impl Deadlines {
     }
 }
 
-/// At `due_ms` or less than a second later.
+/// Asserts that `at_ms` is at `due_ms` or at most one second later.
 fn assert_second(what: &str, at_ms: Option<u64>, due_ms: u64) {
     let at_ms = at_ms.unwrap_or_else(|| panic!("{what}: never"));
     let late = i128::from(at_ms) - i128::from(due_ms);
@@ -307,7 +319,7 @@ fn unhealthy_event(scene: &Scene, node_id: &str) -> Kind {
     })
 }
 
-/// The controllers of the session that is over change nothing any more.
+/// Asserts that proposals from the previous leader session are fenced.
 fn check_fence(scene: &Scene, session: u64) {
     let attempt = |session| {
         let author = Author::controller("provisioner", session);
@@ -319,7 +331,7 @@ fn check_fence(scene: &Scene, session: u64) {
     assert_eq!(attempt(present), Some(RejectionCode::NotFound));
 }
 
-/// Every record of a machine that is gone is dropped a day later.
+/// Asserts that the record of each terminated or failed instance is deleted after one day.
 fn check_retention(scene: &Scene) {
     let fleet = scene.fleet();
     let mut dropped = 0;
@@ -343,7 +355,7 @@ fn check_retention(scene: &Scene) {
     assert_eq!(fleet.instances().filter(overdue).count(), 0);
 }
 
-/// A beat is in the log five seconds later.
+/// Asserts that every heartbeat reaches the log within five seconds.
 async fn check_digests(scene: &Scene) {
     let period = Duration::from_secs(5);
     for _ in 0..60 {
@@ -355,7 +367,7 @@ async fn check_digests(scene: &Scene) {
             }
             let seen = fleet.last_seen(node.number).unwrap();
             let age = Duration::from_millis(scene.now_ms() - seen.at.as_ms());
-            assert!(age <= BEAT + period, "{}: {age:?}", node.id);
+            assert!(age <= HEARTBEAT_INTERVAL + period, "{}: {age:?}", node.id);
         }
     }
 }

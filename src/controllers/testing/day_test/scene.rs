@@ -1,4 +1,5 @@
-//! Two replicas with everything that runs on a leader, a simulated cloud, and an agent on each machine.
+//! A simulated deployment: two replicas with all controllers, a fake cloud, and an agent on each
+//! machine.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,7 +17,7 @@ use navarch_proto::{
 };
 use navarch_provider::{
     Machine, Provider,
-    fake::{AgentBooter, AgentHandle, CloudOptions, FakeProvider},
+    fake::{AgentHandle, AgentLauncher, CloudOptions, FakeProvider},
     labels,
 };
 use navarch_scaling::{
@@ -33,17 +34,18 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{ControllerParts, Providers, testing::workloads::ScriptedWorkloads};
 
-/// How often agents beat.
-pub(super) const BEAT: Duration = Duration::from_millis(BEAT_MS);
-pub(super) const BEAT_MS: u64 = 30_000;
+/// The agents' heartbeat interval.
+pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
+pub(super) const HEARTBEAT_INTERVAL_MS: u64 = 30_000;
 
-/// No wake-up here sets off a longer chain of others.
+/// Number of task yields per clock step. No wake-up in this test triggers a longer chain of
+/// wake-ups.
 const YIELDS_PER_STEP: usize = 16;
 
 pub(super) struct Scene {
     pub(super) group: TestGroup,
     replicas: Arc<Vec<Replica>>,
-    pub(super) behaviour: Arc<Behaviour>,
+    pub(super) behavior: Arc<AgentBehavior>,
     stop: CancellationToken,
 }
 
@@ -54,19 +56,20 @@ struct Replica {
     reports: Reports,
 }
 
-/// What agents do, by pool.
+/// The scripted behavior of the simulated agents.
 #[derive(Default)]
-pub(super) struct Behaviour {
-    /// Machines that run and never register.
+pub(super) struct AgentBehavior {
+    /// Pools whose machines boot but never register.
     pub(super) dumb_pools: Mutex<BTreeSet<String>>,
-    /// Nodes that fell silent.
+    /// Nodes that have stopped sending heartbeats.
     pub(super) silent: Mutex<BTreeSet<String>>,
-    /// GPU utilisation of a pool's nodes; 50 % where nothing is said.
+    /// The GPU utilization of each pool's nodes. The default is 50%.
     pub(super) load: Mutex<BTreeMap<String, f64>>,
 }
 
 impl Scene {
-    /// Replica 1 leads, and `spec` is applied. `capacity` is what the cloud has of scarce types.
+    /// Elects replica 1 and applies `spec`. `capacity` limits the cloud's supply of individual
+    /// instance types.
     pub(super) async fn start(spec: FleetSpec, capacity: BTreeMap<String, u32>) -> Self {
         let group = TestGroup::on(FakeClock::settling(START_MS, YIELDS_PER_STEP));
         let replica = |id| Replica {
@@ -75,10 +78,10 @@ impl Scene {
             reports: Reports::default(),
         };
         let replicas: Arc<Vec<Replica>> = Arc::new([1, 2].map(replica).into());
-        let behaviour = Arc::<Behaviour>::default();
+        let behavior = Arc::<AgentBehavior>::default();
         let booter = Booter {
             replicas: Arc::clone(&replicas),
-            behaviour: Arc::clone(&behaviour),
+            behavior: Arc::clone(&behavior),
             clock: group.clock.clone(),
         };
         let options = CloudOptions { capacity, ..CloudOptions::default() };
@@ -93,7 +96,7 @@ impl Scene {
         let stop = CancellationToken::new();
         for (id, replica) in (1..).zip(&*replicas) {
             let cloud = Arc::clone(&cloud);
-            let build: crate::Build = Box::new(move |_| Ok(Arc::clone(&cloud)));
+            let build: crate::ProviderFactory = Box::new(move |_| Ok(Arc::clone(&cloud)));
             let (id_of_cluster, clock) = ("cluster-1".to_owned(), group.clock.clone());
             let providers = Arc::new(Providers::built_by(build, id_of_cluster, clock));
             let liveness = Arc::clone(&replica.liveness);
@@ -118,7 +121,7 @@ impl Scene {
             };
             tokio::spawn(Leader::new(parts, "boot".to_owned()).run(stop.clone()));
         }
-        let scene = Self { group, replicas, behaviour, stop };
+        let scene = Self { group, replicas, behavior, stop };
         scene.elect(Some(1)).await;
         scene.apply_spec(spec);
         scene
@@ -129,7 +132,7 @@ impl Scene {
         self.propose(Kind::ApplyFleetSpec(apply)).unwrap();
     }
 
-    /// Makes a replica lead, or none, and lets it open its session.
+    /// Elects the given replica, or none, and lets the new leader open its session.
     pub(super) async fn elect(&self, leader: Option<u64>) {
         self.group.group.elect(leader.map(ReplicaId));
         self.group.advance(0).await;
@@ -143,7 +146,7 @@ impl Scene {
         self.replicas[0].store.view().fleet
     }
 
-    /// As an operator, at whoever leads.
+    /// Submits a proposal to the current leader as an operator.
     pub(super) fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
         self.propose_as(kind, &Author::caller("operator"))
     }
@@ -160,7 +163,7 @@ impl Scene {
         leading(&self.replicas).unwrap().store.log_time_ms()
     }
 
-    /// The LogTimes of the events of a kind, in milliseconds, whose subject passes; oldest first.
+    /// Returns the log times of the events of `kind` whose subject matches, oldest first.
     pub(super) fn times(&self, kind: &str, subject: impl Fn(&str) -> bool) -> Vec<u64> {
         let fleet = self.fleet();
         let events = fleet.events_since(0, usize::MAX);
@@ -168,7 +171,7 @@ impl Scene {
         these.map(|event| time_ms(event)).collect()
     }
 
-    /// The LogTimes at which a pool's target was moved by its strategy, in milliseconds, oldest first.
+    /// Returns the log times at which the autoscaler changed a pool's target, oldest first.
     pub(super) fn moves(&self, pool: &str) -> Vec<u64> {
         let fleet = self.fleet();
         let subject = format!("pool/{pool}");
@@ -180,7 +183,7 @@ impl Scene {
         events.filter(moves).map(|event| time_ms(event)).collect()
     }
 
-    /// The ids of a pool's nodes that are at work, by id.
+    /// Returns the node IDs of a pool's live instances, sorted by instance ID.
     pub(super) fn nodes(&self, pool: &str) -> Vec<String> {
         let fleet = self.fleet();
         let live = |instance: &&Arc<navarch_fleet::Instance>| instance.is_live();
@@ -188,7 +191,7 @@ impl Scene {
         nodes.filter_map(|one| one.node_id.as_ref().map(ToString::to_string)).collect()
     }
 
-    /// The last error of each controller of the present leader that had one.
+    /// Returns the last error of each of the current leader's controllers whose latest pass failed.
     pub(super) fn complaints(&self) -> Vec<String> {
         let reports = leading(&self.replicas).unwrap().reports.all();
         let failed = reports.into_iter().filter(|report| report.failed > 0);
@@ -214,11 +217,11 @@ fn leading(replicas: &[Replica]) -> Option<&Replica> {
 /// Starts an agent on each machine.
 struct Booter {
     replicas: Arc<Vec<Replica>>,
-    behaviour: Arc<Behaviour>,
+    behavior: Arc<AgentBehavior>,
     clock: Clock,
 }
 
-impl AgentBooter for Booter {
+impl AgentLauncher for Booter {
     fn boot(&self, machine: &Machine) -> AgentHandle {
         let stop = CancellationToken::new();
         let agent = Agent {
@@ -226,10 +229,10 @@ impl AgentBooter for Booter {
             pool: machine.labels[labels::POOL].clone(),
             instance: machine.labels[labels::INSTANCE].clone(),
             replicas: Arc::clone(&self.replicas),
-            behaviour: Arc::clone(&self.behaviour),
+            behavior: Arc::clone(&self.behavior),
         };
         let (clock, stopped) = (self.clock.clone(), stop.clone());
-        if !self.behaviour.dumb_pools.lock().unwrap().contains(&agent.pool) {
+        if !self.behavior.dumb_pools.lock().unwrap().contains(&agent.pool) {
             tokio::spawn(stopped.run_until_cancelled_owned(agent.run(clock)));
         }
         AgentHandle::new(stop)
@@ -241,7 +244,7 @@ struct Agent {
     pool: String,
     instance: String,
     replicas: Arc<Vec<Replica>>,
-    behaviour: Arc<Behaviour>,
+    behavior: Arc<AgentBehavior>,
 }
 
 impl Agent {
@@ -250,10 +253,10 @@ impl Agent {
             clock.sleep(Duration::from_secs(1)).await;
         }
         loop {
-            if !self.behaviour.silent.lock().unwrap().contains(&self.node_id) {
-                self.beat();
+            if !self.behavior.silent.lock().unwrap().contains(&self.node_id) {
+                self.heartbeat();
             }
-            clock.sleep(BEAT).await;
+            clock.sleep(HEARTBEAT_INTERVAL).await;
         }
     }
 
@@ -273,15 +276,15 @@ impl Agent {
         propose(&leader.store, Kind::RegisterNode(register), &author).is_ok()
     }
 
-    fn beat(&self) {
+    fn heartbeat(&self) {
         let Some(leader) = leading(&self.replicas) else { return };
         let fleet = leader.store.view().fleet;
         let Some(node) = fleet.node(&self.node_id) else { return };
-        let load = self.behaviour.load.lock().unwrap().get(&self.pool).copied().unwrap_or(50.0);
+        let load = self.behavior.load.lock().unwrap().get(&self.pool).copied().unwrap_or(50.0);
         let gpu = GpuMetrics { utilization_percent: load, ..GpuMetrics::default() };
         let metrics = NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() };
         let now_ms = leader.store.log_time_ms();
-        leader.liveness.beat(node.number, now_ms, Some(&metrics), 30_000);
+        leader.liveness.record_heartbeat(node.number, now_ms, Some(&metrics), 30_000);
         if node.is_lost() {
             let clear = ClearLost { node_id: self.node_id.clone(), seen_ms: now_ms };
             let author = Author::caller(format!("agent:{}", self.node_id));

@@ -7,7 +7,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-/// A server that says the same to everybody and keeps what it was asked.
+/// An HTTP server that returns a fixed response and records all requests.
 pub(crate) struct Canned {
     pub(crate) port: u16,
     pub(crate) requests: Arc<Mutex<Vec<String>>>,
@@ -51,7 +51,7 @@ impl Canned {
     }
 }
 
-/// Reads one request, answers, and closes.
+/// Reads one request, writes the response and closes the connection.
 async fn serve(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     answer: &[u8],
@@ -66,7 +66,7 @@ async fn serve(
         }
     }
     kept.lock().unwrap().push(String::from_utf8_lossy(&request).into_owned());
-    // The client may have had enough before the end.
+    // Write errors are ignored because the client may disconnect early.
     let _ = stream.write_all(answer).await;
     let _ = stream.shutdown().await;
 }
@@ -83,7 +83,7 @@ fn whole(request: &[u8]) -> bool {
     body.len() >= length.and_then(Result::ok).unwrap_or(0)
 }
 
-/// An HTTP answer.
+/// Builds a raw HTTP response.
 pub(crate) fn answer(status: &str, headers: &str, body: &str) -> Vec<u8> {
     let length = body.len();
     format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n{headers}\r\n{body}").into_bytes()

@@ -5,9 +5,8 @@ use serde_json::{Value, json};
 
 use crate::support::{Cloud, body};
 
-/// Without it the ledger could not tell what was bought by whom, which everything else is judged by.
 #[tokio::test]
-async fn the_ledger_tells_every_request_and_effect_in_order() {
+async fn audit_log_records_every_request_and_effect_in_order() {
     let cloud = Cloud::start().await;
     let id = cloud.order("i-1", &body("p", "l4-1x")).await.id();
     cloud.order("i-1", &body("p", "l4-1x")).await;
@@ -18,7 +17,7 @@ async fn the_ledger_tells_every_request_and_effect_in_order() {
     cloud.delete(&id).await;
     cloud.delete(&id).await;
     cloud.order("i-3", &json!({})).await;
-    // Reading the ledger leaves no line in it.
+    // Reading the audit log must not add an entry to it.
     cloud.ledger().await;
     let ledger = cloud.ledger().await;
     let rows: Vec<String> = ledger
@@ -53,9 +52,8 @@ async fn the_ledger_tells_every_request_and_effect_in_order() {
     }
 }
 
-/// Without it an agent or a machine could not be killed from a test without the protocol's knowing.
 #[tokio::test]
-async fn machines_can_be_killed_in_three_ways() {
+async fn kill_endpoint_stops_agent_or_terminates_or_removes_machine() {
     let cloud = Cloud::start().await;
     let kill = async |id: &str, body: &'static str| {
         let path = format!("/v1/admin/instances/{id}/kill");

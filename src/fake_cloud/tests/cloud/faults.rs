@@ -15,7 +15,7 @@ async fn live(cloud: &Cloud) -> u64 {
     line.and_then(|live| live.as_u64()).unwrap_or(0)
 }
 
-/// Whether the connection was closed without an answer.
+/// Sends a request and returns whether the connection was closed without a response.
 async fn unanswered(cloud: &Cloud, method: Method, path: &str, key: &str) -> bool {
     let request = cloud.client.request(method, format!("{}{path}", cloud.url));
     let request = request.header("idempotency-key", key);
@@ -23,9 +23,8 @@ async fn unanswered(cloud: &Cloud, method: Method, path: &str, key: &str) -> boo
     passing(&cloud.time, sent).await.is_err()
 }
 
-/// Without it a purchase whose answer is lost could not be tried out.
 #[tokio::test]
-async fn success_then_timeout_takes_effect_and_says_nothing() {
+async fn success_then_timeout_takes_effect_and_drops_the_connection() {
     let cloud = Cloud::start().await;
     assert_eq!(cloud.faults(plan("success_then_timeout", 3_000)).await.status, 200);
     let began = cloud.clock.now();
@@ -38,16 +37,15 @@ async fn success_then_timeout_takes_effect_and_says_nothing() {
     assert_eq!(live(&cloud).await, 0);
 }
 
-/// Without it a machine that turns up after its order was called failed could not be tried out.
 #[tokio::test]
-async fn delayed_commit_takes_effect_later_or_when_asked_again() {
+async fn delayed_commit_takes_effect_after_delay_or_on_retry() {
     let cloud = Cloud::start().await;
     cloud.faults(plan("delayed_commit", 10_000)).await;
     for key in ["waits", "asked"] {
         assert_eq!(cloud.order(key, &body("p", "l4-1x")).await.error(), (500, "internal"));
     }
     assert_eq!(live(&cloud).await, 0);
-    // The second time the key is known to be on its way: the fault has nothing left to delay.
+    // The retry executes immediately, because its key already has a delayed launch.
     assert_eq!(cloud.order("asked", &body("p", "l4-1x")).await.status, 201);
     assert_eq!(live(&cloud).await, 1);
     cloud.time.advance(Duration::from_secs(9)).await;
@@ -68,9 +66,8 @@ async fn delayed_commit_takes_effect_later_or_when_asked_again() {
     assert_eq!(created, [&json!("asked"), &json!("waits")]);
 }
 
-/// Without it the refusals that have no effect could not be tried out, or would have one.
 #[tokio::test]
-async fn faults_before_the_effect_have_none() {
+async fn rate_limit_error_before_and_no_capacity_faults_launch_nothing() {
     let cloud = Cloud::start().await;
     for (kind, expected) in [
         ("rate_limited", (429, "rate_limited")),
@@ -88,9 +85,8 @@ async fn faults_before_the_effect_have_none() {
     }
 }
 
-/// Without it a 500 that hides a purchase could not be tried out.
 #[tokio::test]
-async fn error_after_hides_the_effect() {
+async fn error_after_fault_launches_machine_but_returns_500() {
     let cloud = Cloud::start().await;
     cloud.faults(plan("error_after", 0)).await;
     assert_eq!(cloud.order("i", &body("p", "l4-1x")).await.error(), (500, "internal"));
@@ -99,9 +95,8 @@ async fn error_after_hides_the_effect() {
     assert_eq!(cloud.order("i", &body("p", "l4-1x")).await.status, 200);
 }
 
-/// Without it a listing that lags could not be tried out.
 #[tokio::test]
-async fn stale_list_shows_the_past() {
+async fn stale_list_fault_returns_earlier_state() {
     let cloud = Cloud::start().await;
     let old = cloud.order("old", &body("p", "l4-1x")).await.id();
     cloud.time.advance(Duration::from_secs(30)).await;
@@ -122,12 +117,11 @@ async fn stale_list_shows_the_past() {
     cloud.faults(plan("stale_list", 10_000)).await;
     assert_eq!(ids().await, r#""old" "running""#);
     cloud.faults(plan("stale_list", 600_000)).await;
-    assert_eq!(ids().await, "", "60 s is as stale as it gets");
+    assert_eq!(ids().await, "", "staleness is capped at 60 s");
 }
 
-/// Without it a machine that is denied for a moment could not be tried out.
 #[tokio::test]
-async fn spurious_404_denies_what_is_there() {
+async fn spurious_404_fault_hides_existing_machine() {
     let cloud = Cloud::start().await;
     let id = cloud.order("i", &body("p", "l4-1x")).await.id();
     cloud.faults(plan("spurious_404", 0)).await;
@@ -139,9 +133,8 @@ async fn spurious_404_denies_what_is_there() {
     assert_eq!(cloud.get(&path).await.status, 200);
 }
 
-/// Without it a slow cloud could not be tried out, or slowness would hide other faults.
 #[tokio::test]
-async fn slow_delays_and_goes_with_others() {
+async fn slow_fault_adds_latency_and_combines_with_other_faults() {
     let cloud = Cloud::start().await;
     let faults = json!({"seed": 1, "faults": [
         {"kind": "slow", "rate": 1, "delay_ms": 4_000},
@@ -154,9 +147,8 @@ async fn slow_delays_and_goes_with_others() {
     assert!(cloud.clock.now().since(began) >= Duration::from_secs(4));
 }
 
-/// Without it a mistake in a plan would silently test nothing.
 #[tokio::test]
-async fn plans_are_checked_and_shown() {
+async fn faults_endpoint_rejects_invalid_plans_and_returns_active_plan() {
     let cloud = Cloud::start().await;
     for wrong in [
         json!({"faults": [{"kind": "sharks"}]}),
@@ -175,9 +167,8 @@ async fn plans_are_checked_and_shown() {
     assert_eq!(cloud.get("/v1/faults").await.json, json!({"seed": 0, "faults": []}));
 }
 
-/// Without it a run could not be repeated from its seed.
 #[tokio::test]
-async fn a_seed_hits_the_same_requests_each_time() {
+async fn same_seed_injects_faults_into_the_same_requests() {
     let mut runs = Vec::new();
     for seed in [1, 1, 2] {
         let cloud = Cloud::start().await;

@@ -1,4 +1,4 @@
-//! The fake cloud and the HTTP provider, over real connections on the loopback interface.
+//! Tests of the fake cloud and the HTTP provider over real loopback connections.
 
 #![allow(
     clippy::unwrap_used,
@@ -10,8 +10,8 @@ mod agents;
 mod canned;
 mod control;
 mod faults;
-mod garbage;
-mod levers;
+mod in_process;
+mod malformed_responses;
 mod protocol;
 mod provider;
 mod restart;

@@ -8,13 +8,12 @@ use serde_json::json;
 
 use crate::support::{Cloud, body, spec};
 
-/// Without it a client of the protocol could meet another answer than the contract promises.
 #[tokio::test]
-async fn buying_reading_and_giving_back() {
+async fn launch_get_and_terminate_follow_the_provider_protocol() {
     let cloud = Cloud::start().await;
-    let bought = cloud.order("i-1", &body("p", "h100-8x")).await;
-    assert_eq!(bought.status, 201, "{}", bought.text);
-    let id = bought.id();
+    let launched = cloud.order("i-1", &body("p", "h100-8x")).await;
+    assert_eq!(launched.status, 201, "{}", launched.text);
+    let id = launched.id();
     let expected = json!({
         "id": id, "name": "name", "idempotency_key": "i-1", "instance_type": "h100-8x",
         "region": "eu", "zone": "eu-a", "state": "provisioning", "ip": null, "ssh_port": 22,
@@ -22,7 +21,7 @@ async fn buying_reading_and_giving_back() {
         "labels": {"navarch.pool": "p", "navarch.cluster": "c"},
         "created_at": "2026-01-01T00:00:00.000Z", "terminated_at": null,
     });
-    assert_eq!(bought.json, expected);
+    assert_eq!(launched.json, expected);
 
     let again = cloud.order("i-1", &body("p", "h100-8x")).await;
     assert_eq!((again.status, again.json), (200, expected));
@@ -49,9 +48,8 @@ async fn buying_reading_and_giving_back() {
     assert_eq!(dead.json["terminated_at"], "2026-01-01T00:00:03.000Z");
 }
 
-/// Without it an order that can never work would be asked for ever, or one that may work be given up.
 #[tokio::test]
-async fn refusals_have_the_contracts_codes() {
+async fn rejected_requests_return_documented_status_and_error_codes() {
     let cloud = Cloud::start_with(|options| {
         options.cloud.known_types_only = true;
         options.cloud.capacity = BTreeMap::from([("l4-1x".to_owned(), 1)]);
@@ -80,7 +78,7 @@ async fn refusals_have_the_contracts_codes() {
         let answer = cloud.send(Method::POST, "/v1/instances", &headers, text.to_owned()).await;
         assert_eq!(answer.error(), (422, "invalid_request"));
     }
-    // A refusal is not remembered, and only what an order needs must be in it.
+    // A rejected key can be reused, and `instance_type` is the only required field.
     assert_eq!(cloud.order("b", &json!({"instance_type": "a10-1x"})).await.status, 201);
     assert_eq!(cloud.order("c", &body("p", "a10-1x")).await.error(), (403, "quota_exceeded"));
     assert_eq!(cloud.get("/v2").await.error(), (404, "not_found"));
@@ -88,9 +86,8 @@ async fn refusals_have_the_contracts_codes() {
     assert_eq!(put.error(), (405, "method_not_allowed"));
 }
 
-/// Without it a listing could lose machines between pages, or show those of others.
 #[tokio::test]
-async fn listings_are_filtered_and_paged() {
+async fn instance_list_is_filtered_by_label_and_paginated() {
     let cloud = Cloud::start().await;
     for number in 0..7 {
         let pool = if number < 5 { "a b=c" } else { "other" };
@@ -130,9 +127,8 @@ async fn listings_are_filtered_and_paged() {
     }
 }
 
-/// Without it prices and availability would have no source.
 #[tokio::test]
-async fn instance_types_have_prices_and_tell_what_is_rented_out() {
+async fn instance_types_report_price_and_availability() {
     let cloud = Cloud::start_with(|options| {
         options.cloud.capacity = BTreeMap::from([("l4-1x".to_owned(), 1)]);
     })
@@ -152,14 +148,13 @@ async fn instance_types_have_prices_and_tell_what_is_rented_out() {
     assert_eq!(named("l4-1x")["available"], false);
 }
 
-/// Without it anybody could buy on a cloud that has a token.
 #[tokio::test]
-async fn a_token_is_asked_for_everywhere() {
+async fn every_endpoint_requires_the_configured_token() {
     let cloud = Cloud::start_with(|options| {
         options.token = Some(SecretString::from("s3cret"));
     })
     .await;
-    let ask = async |method: Method, path: &str, token: &str| {
+    let status_of = async |method: Method, path: &str, token: &str| {
         let headers = [("authorization", token)];
         cloud.send(method, path, &headers, "{}").await.status
     };
@@ -172,18 +167,21 @@ async fn a_token_is_asked_for_everywhere() {
         (Method::GET, "/nowhere"),
     ] {
         for wrong in ["", "Bearer", "Bearer wrong", "Basic s3cret", "Bearer s3cret2"] {
-            assert_eq!(ask(method.clone(), path, wrong).await, 401, "{path} {wrong}");
+            assert_eq!(status_of(method.clone(), path, wrong).await, 401, "{path} {wrong}");
         }
     }
-    assert_eq!(ask(Method::GET, "/v1/instances", "Bearer s3cret").await, 200);
+    assert_eq!(status_of(Method::GET, "/v1/instances", "Bearer s3cret").await, 200);
     let headers = [("authorization", "Bearer s3cret")];
     let ledger = cloud.send(Method::GET, "/v1/ledger", &headers, "").await;
-    assert_eq!(ledger.text.lines().count(), 1, "refused callers leave no line");
+    assert_eq!(
+        ledger.text.lines().count(),
+        1,
+        "unauthorized requests must not be written to the audit log"
+    );
 }
 
-/// Without it a port in use would be reported without the port.
 #[tokio::test]
-async fn an_address_in_use_is_named() {
+async fn address_in_use_error_includes_the_address() {
     let cloud = Cloud::start().await;
     let address = cloud.url.trim_start_matches("http://").to_owned();
     let other = cloud.folder.path().join("other");
@@ -195,9 +193,8 @@ async fn an_address_in_use_is_named() {
     assert!(error.to_string().contains(&address), "{error}");
 }
 
-/// Without it two orders under one key that arrive together could both buy.
 #[tokio::test]
-async fn orders_under_one_key_at_once_buy_once() {
+async fn concurrent_launches_with_same_key_create_one_machine() {
     let cloud = Cloud::start().await;
     let order = json!(spec("p", "l4-1x"));
     let answers = futures::future::join_all((0..32).map(|_| cloud.order("i", &order))).await;

@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use navarch_provider::{
-    Conclusion, Machine, MachineState, Order, Provider, ProviderError, Termination,
+    Machine, MachineState, Order, Provider, ProviderError, RetryAdvice, Termination,
     http::{HttpOptions, HttpProvider},
     labels,
 };
@@ -10,20 +10,19 @@ use serde_json::json;
 
 use crate::support::{Cloud, order, passing, spec};
 
-/// Without it the two halves of the protocol could be wrong in the same way, or not fit.
 #[tokio::test]
-async fn the_provider_and_the_cloud_fit() {
+async fn http_provider_launches_reads_and_terminates_on_fake_cloud() {
     let cloud = Cloud::start().await;
     let provider = cloud.provider();
-    let bought = provider.order(&order("i-1", "p"), 41).await.unwrap();
-    assert_eq!(bought.state, MachineState::Provisioning);
-    assert_eq!(provider.order(&order("i-1", "p"), 42).await.unwrap(), bought);
-    assert_eq!(provider.get(&bought.id).await.unwrap(), Some(bought.clone()));
+    let launched = provider.order(&order("i-1", "p"), 41).await.unwrap();
+    assert_eq!(launched.state, MachineState::Provisioning);
+    assert_eq!(provider.order(&order("i-1", "p"), 42).await.unwrap(), launched);
+    assert_eq!(provider.get(&launched.id).await.unwrap(), Some(launched.clone()));
     assert_eq!(provider.get("m-none").await.unwrap(), None);
     assert_eq!(provider.get("../instance-types").await.unwrap(), None);
-    assert_eq!(provider.terminate(&bought.id, 43).await, Ok(Termination::Accepted));
+    assert_eq!(provider.terminate(&launched.id, 43).await, Ok(Termination::Accepted));
     cloud.time.advance(Duration::from_secs(1)).await;
-    assert_eq!(provider.terminate(&bought.id, 43).await, Ok(Termination::Gone));
+    assert_eq!(provider.terminate(&launched.id, 43).await, Ok(Termination::Gone));
     assert_eq!(provider.terminate("m-none", 43).await, Ok(Termination::NeverExisted));
     assert_eq!(provider.instance_types().await.unwrap().len(), 11);
     let ledger = cloud.ledger().await;
@@ -32,9 +31,8 @@ async fn the_provider_and_the_cloud_fit() {
     assert!(ledger[0]["caller"].as_str().unwrap().starts_with("navarch/"));
 }
 
-/// Without it a listing would stop at its first page, and machines beyond it would look gone.
 #[tokio::test]
-async fn a_listing_is_complete() {
+async fn provider_list_returns_machines_from_all_pages() {
     let cloud = Cloud::start().await;
     let provider = cloud.provider();
     for number in 0..1_203 {
@@ -47,9 +45,8 @@ async fn a_listing_is_complete() {
     assert_eq!(provider.list((labels::POOL, "none")).await.unwrap(), []);
 }
 
-/// Without it a refusal would be concluded wrongly from: something bought twice, or an order stuck.
 #[tokio::test]
-async fn refusals_are_told_apart() {
+async fn provider_maps_each_rejection_to_its_error_variant() {
     let cloud = Cloud::start_with(|options| {
         options.cloud.capacity = BTreeMap::from([("l4-1x".to_owned(), 0)]);
         options.cloud.quota = 1;
@@ -73,22 +70,21 @@ async fn refusals_are_told_apart() {
     assert!(matches!(quota, ProviderError::Quota(_)), "{quota}");
 }
 
-/// Asks until the order is settled, as a provisioner does.
+/// Retries a launch request until it succeeds or fails permanently, like the provisioner.
 async fn settle(provider: &dyn Provider, order: &Order) -> Result<Machine, ProviderError> {
     loop {
         match provider.order(order, 1).await {
             Ok(machine) => return Ok(machine),
             Err(error) => match error.conclusion() {
-                Conclusion::Final => return Err(error),
-                Conclusion::Wait(_) | Conclusion::Ambiguous => {}
+                RetryAdvice::Final => return Err(error),
+                RetryAdvice::Wait(_) | RetryAdvice::Ambiguous => {}
             },
         }
     }
 }
 
-/// Without it an ambiguous answer could lead to a second machine, or to one that nobody knows of.
 #[tokio::test]
-async fn ambiguity_is_resolved_by_asking_again_with_the_same_key() {
+async fn retrying_ambiguous_launches_creates_one_machine_per_key() {
     for seed in 0..6 {
         let cloud = Cloud::start().await;
         let provider = cloud.provider();
@@ -121,9 +117,9 @@ async fn ambiguity_is_resolved_by_asking_again_with_the_same_key() {
             keys.sort();
             keys
         };
-        let bought: Vec<Machine> = machines.into_iter().map(Result::unwrap).collect();
-        assert_eq!(bought.len(), 12);
-        assert_eq!(keys(&bought), keys(&listed), "seed {seed}");
+        let launched: Vec<Machine> = machines.into_iter().map(Result::unwrap).collect();
+        assert_eq!(launched.len(), 12);
+        assert_eq!(keys(&launched), keys(&listed), "seed {seed}");
         let ledger = cloud.ledger().await;
         let mut created: Vec<_> = ledger
             .iter()
@@ -137,16 +133,15 @@ async fn ambiguity_is_resolved_by_asking_again_with_the_same_key() {
     }
 }
 
-/// Without it a terminated machine could go on costing because its answer was lost.
 #[tokio::test]
-async fn a_termination_is_resolved_by_asking_again() {
+async fn retrying_an_ambiguous_termination_confirms_machine_is_gone() {
     let cloud = Cloud::start().await;
     let provider = cloud.provider();
     let machine = provider.order(&order("i", "p"), 1).await.unwrap();
     let faults = [json!({"kind": "error_after"})];
     cloud.faults(json!({"faults": faults})).await;
     let lost = provider.terminate(&machine.id, 1).await.unwrap_err();
-    assert_eq!(lost.conclusion(), Conclusion::Ambiguous);
+    assert_eq!(lost.conclusion(), RetryAdvice::Ambiguous);
     cloud.faults(json!({"faults": []})).await;
     cloud.time.advance(Duration::from_secs(1)).await;
     assert_eq!(provider.terminate(&machine.id, 1).await, Ok(Termination::Gone));

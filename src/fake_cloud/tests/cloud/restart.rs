@@ -6,9 +6,8 @@ use serde_json::{Value, json};
 
 use crate::support::{Cloud, START_MS, body, ledger_path, passing};
 
-/// Without it a restart of the cloud would lose machines that are paid for, or buy them again.
 #[tokio::test]
-async fn nothing_is_lost_over_a_restart() {
+async fn restart_preserves_machines_keys_and_delayed_launches() {
     let cloud = Cloud::start().await;
     let kept = cloud.order("kept", &body("p", "l4-1x")).await.id();
     let ended = cloud.order("ended", &body("p", "l4-1x")).await.id();
@@ -51,10 +50,8 @@ async fn nothing_is_lost_over_a_restart() {
     assert_eq!(seqs, (1..=seqs.len()).map(|seq| json!(seq)).collect::<Vec<_>>());
 }
 
-/// Without it a cloud that was killed in the middle of a line could not start again, or a damaged ledger
-/// would be taken for the truth.
 #[tokio::test]
-async fn a_torn_end_is_cut_off_and_damage_is_refused() {
+async fn torn_last_audit_log_line_is_truncated_and_corruption_is_rejected() {
     let cloud = Cloud::start().await;
     for key in ["a", "b", "c"] {
         cloud.order(key, &body("p", "l4-1x")).await;
@@ -80,16 +77,15 @@ async fn a_torn_end_is_cut_off_and_damage_is_refused() {
         let options = FakeCloudOptions::new("127.0.0.1:0", &path);
         let refused = FakeCloud::start(options, clock, SystemSpawner::current()).await;
         let Err(error @ FakeCloudError::LedgerDamaged { .. }) = refused else {
-            panic!("a damaged ledger was taken");
+            panic!("a corrupt audit log was accepted");
         };
         assert!(error.to_string().contains("line "), "{error}");
         assert_eq!(fs::read(&path).unwrap(), damaged);
     }
 }
 
-/// Without it two fake clouds would mix their lines in one ledger.
 #[tokio::test]
-async fn a_ledger_has_one_owner() {
+async fn startup_fails_if_audit_log_is_locked_or_cannot_be_created() {
     let cloud = Cloud::start().await;
     let options = FakeCloudOptions::new("127.0.0.1:0", ledger_path(&cloud.folder));
     let refused = FakeCloud::start(options, cloud.clock.clone(), SystemSpawner::current()).await;

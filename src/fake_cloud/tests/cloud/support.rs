@@ -14,10 +14,10 @@ use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-/// The fake clock's start: 2026-01-01T00:00:00Z.
+/// Start time of the fake clock: 2026-01-01T00:00:00Z.
 pub(crate) const START_MS: u64 = 1_767_225_600_000;
 
-/// A running fake cloud on a fake clock, and a client of it.
+/// A running fake cloud on a fake clock, with an HTTP client.
 pub(crate) struct Cloud {
     pub(crate) url: String,
     pub(crate) time: Arc<FakeClock>,
@@ -30,7 +30,7 @@ pub(crate) struct Cloud {
     ended: oneshot::Receiver<Result<(), FakeCloudError>>,
 }
 
-/// Machines boot in 2 s and end in 1 s.
+/// Returns options with a 2 s boot delay and a 1 s shutdown delay.
 pub(crate) fn cloud_options() -> CloudOptions {
     CloudOptions {
         boot_delay: Duration::from_secs(2),
@@ -79,9 +79,9 @@ impl Cloud {
         Self { url, time, clock, folder, client: http_client(), controls, stop, task, ended }
     }
 
-    /// Stops it in good order, and gives back what the next one starts with.
+    /// Stops the cloud gracefully. Returns its directory and clock for a restart.
     pub(crate) async fn stop(self) -> (Arc<TempDir>, Arc<FakeClock>) {
-        // Connections that idle would hold the stop up.
+        // Idle connections would delay the shutdown.
         drop(self.client);
         self.stop.cancel();
         let time = Arc::clone(&self.time);
@@ -138,7 +138,7 @@ pub(crate) fn lines(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// What came back.
+/// A fully read HTTP response.
 #[derive(Debug)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -160,7 +160,7 @@ impl Answer {
         }
     }
 
-    /// Status and error code.
+    /// Returns the HTTP status and the protocol's error code.
     pub(crate) fn error(&self) -> (u16, &str) {
         let code = self.json["error"]["code"].as_str().unwrap_or("");
         assert!(code.is_empty() || self.json["error"]["message"].is_string());
@@ -194,7 +194,7 @@ pub(crate) fn order(id: &str, pool: &str) -> Order {
     Order::new(id, &spec(pool, "l4-1x"))
 }
 
-/// Runs `future` while time passes quickly: a minute in about a second, so that what waits for a delay gets it.
+/// Runs `future` while advancing the fake clock by about one minute per real second.
 pub(crate) async fn passing<F: Future>(time: &FakeClock, future: F) -> F::Output {
     let real = Clock::system();
     let mut future = std::pin::pin!(future);
@@ -209,7 +209,7 @@ pub(crate) async fn passing<F: Future>(time: &FakeClock, future: F) -> F::Output
     }
 }
 
-/// Waits until `condition` holds, while time passes; fails after a minute of the real clock.
+/// Advances the fake clock until `condition` is true. Panics after one minute of real time.
 pub(crate) async fn eventually(time: &FakeClock, mut condition: impl AsyncFnMut() -> bool) {
     let until_it_holds = async {
         while !condition().await {
@@ -218,5 +218,5 @@ pub(crate) async fn eventually(time: &FakeClock, mut condition: impl AsyncFnMut(
     };
     let limit = Duration::from_secs(60);
     let held = Clock::system().timeout(limit, passing(time, until_it_holds)).await;
-    held.expect("the condition holds within a minute");
+    held.expect("the condition must become true within a minute");
 }

@@ -1,14 +1,14 @@
-//! Queries of a Prometheus server.
+//! The Prometheus metrics source.
 //!
-//! | file | holds |
+//! | module | purpose |
 //! |---|---|
-//! | `mod` | [`Prometheus`]: the source |
-//! | `inquiry` | one query of one pool: asked again now and then, never twice at once |
-//! | `server` | a server's HTTP interface, bounded |
-//! | `answer` | the one number in an answer, or why there is none |
+//! | `mod` | [`Prometheus`]: the source itself |
+//! | `cached_query` | one pool's query and its cached result, with one request in flight at most |
+//! | `server` | the HTTP client for a server, with size and concurrency limits |
+//! | `response` | extracts a single number from a query response |
 
-mod answer;
-mod inquiry;
+mod cached_query;
+mod response;
 mod server;
 
 use std::{
@@ -25,44 +25,46 @@ use navarch_host::{Clock, Environment, Spawner};
 use navarch_proto::fleet::PrometheusSpec;
 
 use self::{
-    inquiry::{Inquiry, Outcome},
+    cached_query::{CachedQuery, Outcome},
     server::Server,
 };
 use super::{
-    MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, Reading, histories::Histories,
+    MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, TimedValue, histories::Histories,
 };
 use crate::Sample;
 
-/// How long an answer is waited for before the one before it is taken. The query goes on meanwhile.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// Servers remembered; more are those of configurations that are gone.
+/// How long a pass waits for a response before it uses the previous result. The query keeps
+/// running.
+const RESPONSE_WAIT: Duration = Duration::from_secs(1);
+/// The maximum number of cached server clients. Any excess belongs to outdated configurations.
 const MAX_SERVERS: usize = MAX_POOLS;
 
-/// The figures that a Prometheus server answers to a pool's queries. Whatever is not one finite number (an empty
-/// answer, several series, NaN, an error, silence) is no data, never zero.
+/// A metrics source that runs each pool's queries against a Prometheus server. Any result other
+/// than one finite number (no series, several series, NaN, an error or a timeout) counts as missing
+/// data, never as zero.
 pub struct Prometheus {
     clock: Clock,
     spawner: Arc<dyn Spawner>,
     environment: Environment,
     rules: SecretRules,
     servers: Mutex<BTreeMap<ServerKey, Result<Arc<Server>, String>>>,
-    inquiries: Mutex<BTreeMap<(String, What), Inquiry>>,
+    queries: Mutex<BTreeMap<(String, Metric), CachedQuery>>,
     histories: Histories,
 }
 
-/// Its url, the variables that hold its token and its password, and whose password that is.
+/// The cache key of a server: its URL, token variable, password variable and user name.
 type ServerKey = [String; 4];
 
-/// Which figure a query is for.
+/// The metric that a query provides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum What {
+enum Metric {
     Utilization,
     PendingJobs,
     QueueDepth,
 }
 
 impl Prometheus {
-    /// Asks nothing yet. Tokens are read with `environment`.
+    /// Creates the source without connecting. Credentials are read from `environment`.
     pub fn new(clock: Clock, spawner: Arc<dyn Spawner>, environment: Environment) -> Self {
         Self {
             clock,
@@ -70,12 +72,12 @@ impl Prometheus {
             environment,
             rules: SecretRules::default(),
             servers: Mutex::default(),
-            inquiries: Mutex::default(),
+            queries: Mutex::default(),
             histories: Histories::default(),
         }
     }
 
-    /// The same, which sends variables only where `rules` lets them go.
+    /// Restricts the servers to which secrets from the environment may be sent.
     #[must_use]
     #[doc(hidden)]
     pub fn sending_by(self, rules: SecretRules) -> Self {
@@ -96,51 +98,56 @@ impl Prometheus {
         servers.entry(key).or_insert_with(make).clone()
     }
 
-    /// Asks where that is due, and answers the inquiry as it stands.
-    fn inquire(&self, question: MetricsQuery<'_>, spec: &PrometheusSpec, what: What) -> Inquiry {
-        let MetricsQuery { fleet, pool, now_ms, .. } = question;
-        let mut inquiries = lock(&self.inquiries);
-        if inquiries.len() >= 3 * MAX_POOLS {
-            inquiries.retain(|(pool, _), _| fleet.pool_spec(pool).is_some());
+    /// Returns the cached query, after starting a new request if one is due.
+    fn refresh(
+        &self,
+        request: MetricsQuery<'_>,
+        spec: &PrometheusSpec,
+        metric: Metric,
+    ) -> CachedQuery {
+        let MetricsQuery { fleet, pool, now_ms, .. } = request;
+        let mut queries = lock(&self.queries);
+        if queries.len() >= 3 * MAX_POOLS {
+            queries.retain(|(pool, _), _| fleet.pool_spec(pool).is_some());
         }
-        let key = (pool.name.clone(), what);
-        let before = inquiries.get(&key);
-        if let Some(inquiry) = before
-            && inquiry.serves(spec, query(spec, what))
-            && !inquiry.is_due(now_ms, fleet.settings().autoscale_interval_ms)
+        let key = (pool.name.clone(), metric);
+        let previous = queries.get(&key);
+        if let Some(cached) = previous
+            && cached.serves(spec, query(spec, metric))
+            && !cached.is_due(now_ms, fleet.settings().autoscale_interval_ms)
         {
-            return inquiry.clone();
+            return cached.clone();
         }
-        let inquiry = self.ask(spec, what, before, now_ms);
-        inquiries.insert(key, inquiry.clone());
-        inquiry
+        let cached = self.ask(spec, metric, previous, now_ms);
+        queries.insert(key, cached.clone());
+        cached
     }
 
     fn ask(
         &self,
         spec: &PrometheusSpec,
-        what: What,
-        before: Option<&Inquiry>,
+        metric: Metric,
+        previous: Option<&CachedQuery>,
         now_ms: u64,
-    ) -> Inquiry {
-        let (clock, text) = (self.clock.clone(), query(spec, what).to_owned());
+    ) -> CachedQuery {
+        let (clock, text) = (self.clock.clone(), query(spec, metric).to_owned());
         let limit = Duration::from_millis(spec.timeout_ms);
         let server = self.server(spec);
-        let asked = async move {
+        let call = async move {
             match server {
                 Ok(server) => server.ask(&text, &clock, limit).await,
                 Err(reason) => Err(reason),
             }
         };
-        Inquiry::begin((spec, query(spec, what)), before, now_ms, (&*self.spawner, asked))
+        CachedQuery::begin((spec, query(spec, metric)), previous, now_ms, (&*self.spawner, call))
     }
 }
 
-fn query(spec: &PrometheusSpec, what: What) -> &str {
-    match what {
-        What::Utilization => &spec.utilization_query,
-        What::PendingJobs => &spec.pending_jobs_query,
-        What::QueueDepth => &spec.queue_depth_query,
+fn query(spec: &PrometheusSpec, metric: Metric) -> &str {
+    match metric {
+        Metric::Utilization => &spec.utilization_query,
+        Metric::PendingJobs => &spec.pending_jobs_query,
+        Metric::QueueDepth => &spec.queue_depth_query,
     }
 }
 
@@ -148,29 +155,29 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The figure of an inquiry, if it is not too old.
-fn figure(inquiry: Option<&Inquiry>, fleet: &FleetState, now_ms: u64) -> MetricValue<f64> {
-    let Some(inquiry) = inquiry else { return MetricValue::NotTold };
-    match inquiry.latest() {
-        None => MetricValue::missing("no answer yet"),
-        Some(Outcome { asked_ms, answer }) => {
+/// Returns the latest result of a cached query, or a missing value if it is stale.
+fn latest_value(cached: Option<&CachedQuery>, fleet: &FleetState, now_ms: u64) -> MetricValue<f64> {
+    let Some(cached) = cached else { return MetricValue::NotTold };
+    match cached.latest() {
+        None => MetricValue::missing("no response yet"),
+        Some(Outcome { requested_ms, answer }) => {
             let stale_ms = 3 * fleet.settings().autoscale_interval_ms;
             match answer {
                 Err(reason) => MetricValue::Missing(reason),
-                Ok(_) if asked_ms.saturating_add(stale_ms) < now_ms => {
-                    MetricValue::missing("no answer lately")
+                Ok(_) if requested_ms.saturating_add(stale_ms) < now_ms => {
+                    MetricValue::missing("no recent response")
                 }
-                Ok(number) => MetricValue::known(number, asked_ms),
+                Ok(number) => MetricValue::known(number, requested_ms),
             }
         }
     }
 }
 
-fn jobs(figure: MetricValue<f64>) -> MetricValue<u32> {
-    match figure {
+fn jobs(metric: MetricValue<f64>) -> MetricValue<u32> {
+    match metric {
         MetricValue::NotTold => MetricValue::NotTold,
         MetricValue::Missing(reason) => MetricValue::Missing(reason),
-        MetricValue::Known(Reading { value, at_ms }) => match answer::count(value) {
+        MetricValue::Known(TimedValue { value, at_ms }) => match response::count(value) {
             Ok(count) => MetricValue::known(count, at_ms),
             Err(reason) => MetricValue::Missing(reason),
         },
@@ -183,28 +190,28 @@ impl MetricsSource for Prometheus {
         "prometheus"
     }
 
-    async fn figures(&self, question: MetricsQuery<'_>) -> PoolMetricValues {
-        let MetricsQuery { fleet, pool, needs, now_ms } = question;
+    async fn figures(&self, request: MetricsQuery<'_>) -> PoolMetricValues {
+        let MetricsQuery { fleet, pool, needs, now_ms } = request;
         let spec = pool.metrics.as_ref().and_then(|metrics| metrics.prometheus.as_ref());
         let Some(spec) = spec else { return PoolMetricValues::default() };
-        let inquiries = [
-            (What::Utilization, needs.utilization),
-            (What::PendingJobs, needs.pending_jobs),
-            (What::QueueDepth, needs.queue_depth),
+        let queries = [
+            (Metric::Utilization, needs.utilization),
+            (Metric::PendingJobs, needs.pending_jobs),
+            (Metric::QueueDepth, needs.queue_depth),
         ]
-        .map(|(what, needed)| {
-            let asked = needed && !query(spec, what).is_empty();
-            asked.then(|| self.inquire(question, spec, what))
+        .map(|(metric, needed)| {
+            let enabled = needed && !query(spec, metric).is_empty();
+            enabled.then(|| self.refresh(request, spec, metric))
         });
-        let answers = join_all(inquiries.iter().flatten().map(Inquiry::answered));
-        // Whoever is late answers the next pass.
-        let _ = self.clock.timeout(PATIENCE, answers).await;
+        let answers = join_all(queries.iter().flatten().map(CachedQuery::answered));
+        // A late response is used by the next pass.
+        let _ = self.clock.timeout(RESPONSE_WAIT, answers).await;
         let [utilization, pending_jobs, queue_depth] =
-            inquiries.each_ref().map(|inquiry| figure(inquiry.as_ref(), fleet, now_ms));
+            queries.each_ref().map(|cached| latest_value(cached.as_ref(), fleet, now_ms));
         let history = match &utilization {
             MetricValue::Known(reading) if needs.history => {
                 let sample = Sample { at_ms: reading.at_ms, utilization: reading.value };
-                self.histories.note(&pool.name, sample, 0)
+                self.histories.record(&pool.name, sample, 0)
             }
             MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => Vec::new(),
         };

@@ -10,14 +10,14 @@ use reqwest::{
 };
 use tokio::sync::Semaphore;
 
-use super::answer;
+use super::response;
 
-/// Queries under way at one server.
-const QUERIES_AT_ONCE: usize = 32;
-/// Answers longer than this are not read on: one number is asked for.
+/// The maximum number of concurrent queries per server.
+const MAX_CONCURRENT_QUERIES: usize = 32;
+/// The maximum response size. A valid response holds only one number.
 const ANSWER_LIMIT: usize = 1024 * 1024;
 
-/// A Prometheus server and how to talk to it.
+/// An HTTP client for one Prometheus server.
 pub(super) struct Server {
     client: Client,
     endpoint: Url,
@@ -26,12 +26,14 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// The server that a pool's configuration names, or why it cannot be asked. Connects to nothing yet.
+    /// Creates a client from a pool's configuration without connecting, or returns why the
+    /// configuration is unusable.
     pub(super) fn new(spec: &PrometheusSpec, environment: &Environment) -> Result<Self, String> {
-        let mut endpoint = Url::parse(&spec.url).map_err(|error| format!("its url: {error}"))?;
+        let mut endpoint =
+            Url::parse(&spec.url).map_err(|error| format!("invalid URL: {error}"))?;
         endpoint
             .path_segments_mut()
-            .map_err(|()| "its url cannot be followed by a path".to_owned())?
+            .map_err(|()| "the URL cannot be used as a base URL".to_owned())?
             .pop_if_empty()
             .extend(["api", "v1", "query"]);
         let authorization = match (spec.token_env.as_str(), spec.username.as_str()) {
@@ -49,22 +51,28 @@ impl Server {
         let trust = if endpoint.scheme() == "https" { Trust::System } else { Trust::Plaintext };
         let client =
             navarch_outbound::client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust)?;
-        Ok(Self { client, endpoint, authorization, permits: Semaphore::new(QUERIES_AT_ONCE) })
+        Ok(Self {
+            client,
+            endpoint,
+            authorization,
+            permits: Semaphore::new(MAX_CONCURRENT_QUERIES),
+        })
     }
 
-    /// The one number that `query` answers, or why there is none. Waiting for a turn counts towards `limit`.
+    /// Runs `query` and returns its single number, or the reason why there is none. `limit`
+    /// includes the wait for a concurrency permit.
     pub(super) async fn ask(
         &self,
         query: &str,
         clock: &Clock,
         limit: Duration,
     ) -> Result<f64, String> {
-        let late = |_| format!("no answer within {} s", limit.as_secs_f64());
+        let late = |_| format!("no response within {} s", limit.as_secs_f64());
         clock.timeout(limit, self.exchange(query, limit)).await.map_err(late)?
     }
 
     async fn exchange(&self, query: &str, limit: Duration) -> Result<f64, String> {
-        let _turn = self.permits.acquire().await.map_err(|_| "it is not asked any more")?;
+        let _turn = self.permits.acquire().await.map_err(|_| "the client is closed")?;
         let timeout = format!("{}ms", limit.as_millis());
         let request = self.client.get(self.endpoint.clone());
         let request = request.query(&[("query", query), ("timeout", timeout.as_str())]);
@@ -74,32 +82,34 @@ impl Server {
         };
         let response = request.send().await.map_err(|error| causes(&error.without_url()))?;
         let status = response.status().as_u16();
-        answer::read(status, &body(response).await?)
+        response::read(status, &body(response).await?)
     }
 }
 
 async fn body(response: Response) -> Result<Vec<u8>, String> {
-    let broken = |error: reqwest::Error| format!("the answer broke off: {}", causes(&error));
+    let broken =
+        |error: reqwest::Error| format!("the response was interrupted: {}", causes(&error));
     let Body { bytes, cut } = read_body(response, ANSWER_LIMIT).await.map_err(broken)?;
     if cut {
-        return Err(format!("the answer is longer than {ANSWER_LIMIT} bytes"));
+        return Err(format!("the response is longer than {ANSWER_LIMIT} bytes"));
     }
     Ok(bytes)
 }
 
-/// Secrets come from the environment alone, and never enter the log.
+/// Reads a secret from the environment, so that it is never stored in the Raft log.
 fn secret(key: &str, variable: &str, environment: &Environment) -> Result<String, String> {
     environment(variable).filter(|secret| !secret.is_empty()).ok_or_else(|| {
         format!(
-            "{key} names {variable:?}, which this replica's environment lacks; set it and restart the \
-             replica"
+            "{key} names {variable:?}, which is not set in this replica's environment; set it \
+             and restart the replica"
         )
     })
 }
 
 fn header(text: &str, variable: &str) -> Result<HeaderValue, String> {
-    let mut value = HeaderValue::from_str(text)
-        .map_err(|_| format!("the token in {variable:?} has characters that no header holds"))?;
+    let mut value = HeaderValue::from_str(text).map_err(|_| {
+        format!("the token in {variable:?} has characters that are not allowed in an HTTP header")
+    })?;
     value.set_sensitive(true);
     Ok(value)
 }

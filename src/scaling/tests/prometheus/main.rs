@@ -1,4 +1,4 @@
-//! The Prometheus source against servers: canned ones that answer garbage, and a real one.
+//! Tests the Prometheus source against mock servers and a real one.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 
@@ -25,22 +25,22 @@ use tokio::{
     net::TcpListener,
 };
 
-/// LogTime of the first question, and the interval of a fleet that configures none.
+/// The log time of the first query, and the default autoscale interval.
 const START_MS: u64 = 1_700_000_000_000;
 const INTERVAL_MS: u64 = 30_000;
 
 const ALL: Needs =
     Needs { utilization: true, history: true, pending_jobs: true, queue_depth: true };
 
-/// A source, and a pool that asks it.
-struct Bench {
+/// A Prometheus source and a pool that is configured to use it.
+struct Fixture {
     source: Prometheus,
     pool: PoolSpec,
     fleet: FleetState,
 }
 
-impl Bench {
-    /// The three queries are the figures' names.
+impl Fixture {
+    /// Creates a fixture in which each query's text is the name of its metric.
     fn new(url: &str) -> Self {
         let environment: Environment =
             Arc::new(|name| (name == "PROMETHEUS_TOKEN").then(|| "secret".to_owned()));
@@ -66,8 +66,8 @@ impl Bench {
     }
 
     async fn ask(&self, needs: Needs, now_ms: u64) -> PoolMetricValues {
-        let question = MetricsQuery { fleet: &self.fleet, pool: &self.pool, needs, now_ms };
-        self.source.figures(question).await
+        let query = MetricsQuery { fleet: &self.fleet, pool: &self.pool, needs, now_ms };
+        self.source.figures(query).await
     }
 
     async fn queue_depth(&self, now_ms: u64) -> MetricValue<u32> {
@@ -76,22 +76,22 @@ impl Bench {
     }
 }
 
-/// A server that says the same to everybody and keeps what it was asked.
-struct Canned {
+/// A mock server that returns a fixed response and records requests.
+struct MockServer {
     port: u16,
     requests: Arc<Mutex<Vec<String>>>,
     open: Arc<AtomicUsize>,
     task: TaskHandle,
 }
 
-impl Drop for Canned {
+impl Drop for MockServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Canned {
-    /// Answers with that HTTP answer; an empty one is silence.
+impl MockServer {
+    /// Starts a server that returns the raw HTTP response `answer`, or hangs if it is empty.
     async fn start(answer: impl Into<String>) -> Self {
         let (listener, answer) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), answer.into());
         let port = listener.local_addr().unwrap().port();
@@ -114,7 +114,7 @@ impl Canned {
                     }
                     kept.lock().unwrap().push(String::from_utf8_lossy(&request).into_owned());
                     if answer.is_empty() {
-                        // Until the client gives up.
+                        // This read blocks until the client disconnects.
                         let _ = stream.read_u8().await;
                     } else {
                         let _ = stream.write_all(answer.as_bytes()).await;
@@ -135,21 +135,21 @@ impl Canned {
     }
 }
 
-/// An HTTP answer with that body.
+/// Returns a raw HTTP response with the given status and body.
 fn http(status: &str, body: &str) -> String {
     let length = body.len();
     format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}")
 }
 
-/// What an instant query answers that has one series.
+/// Returns the JSON body of an instant query result with one series.
 fn one_series(value: &str) -> String {
     let series = format!(r#"{{"metric":{{}},"value":[1700000000,"{value}"]}}"#);
     format!(r#"{{"status":"success","data":{{"resultType":"vector","result":[{series}]}}}}"#)
 }
 
-/// Says that a test was not made, past the test harness, which would swallow it.
+/// Reports a skipped test directly on stderr, because the test harness captures normal output.
 fn skip(reason: &str) {
     use std::io::Write as _;
-    // Where stderr is closed nobody reads it.
+    // A write error is ignored, because a closed stderr has no reader.
     let _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
 }

@@ -8,12 +8,12 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// Where the program may be, beside the search path.
+/// The location of the Prometheus binary if it is not on `PATH`.
 const UNPACKED: &str = "target/peers/prometheus/usr/bin/prometheus";
-/// The process ends after this many seconds, whatever becomes of the test.
-const LONGEST_LIFE_S: &str = "120";
+/// The number of seconds after which Prometheus is terminated, even if the test is killed.
+const MAX_LIFETIME_S: &str = "120";
 
-/// A real Prometheus on loopback; ends with this value.
+/// A real Prometheus server on loopback that is stopped on drop.
 pub(crate) struct Process {
     pub(crate) url: String,
     child: Child,
@@ -22,13 +22,13 @@ pub(crate) struct Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // `timeout` passes it on.
+        // `timeout` forwards the signal to Prometheus.
         let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
         let _ = self.child.wait();
     }
 }
 
-/// The program, if this machine has it.
+/// Returns the path of the Prometheus binary, if it is installed.
 pub(crate) fn program() -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let installed = std::env::split_paths(&path).map(|folder| folder.join("prometheus"));
@@ -37,7 +37,7 @@ pub(crate) fn program() -> Option<PathBuf> {
 }
 
 impl Process {
-    /// Scrapes `target` every second.
+    /// Starts a Prometheus server that scrapes `target` every second.
     pub(crate) fn start(program: &Path, target: &str) -> Self {
         let data = TempDir::new().unwrap();
         let mut config = String::from("global: {scrape_interval: 1s}\nscrape_configs:\n");
@@ -45,10 +45,10 @@ impl Process {
         writeln!(config, "    static_configs: [{{targets: ['{target}']}}]").unwrap();
         let file = data.path().join("prometheus.yml");
         std::fs::write(&file, config).unwrap();
-        // Free a moment ago; nobody else is given it so soon.
+        // The port is released again, but the kernel is unlikely to reuse it so soon.
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let child = Command::new("timeout")
-            .args(["--signal=TERM", "--kill-after=5", LONGEST_LIFE_S])
+            .args(["--signal=TERM", "--kill-after=5", MAX_LIFETIME_S])
             .arg(program)
             .arg(format!("--config.file={}", file.display()))
             .arg(format!("--storage.tsdb.path={}", data.path().join("data").display()))

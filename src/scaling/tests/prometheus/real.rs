@@ -1,16 +1,16 @@
-//! A real Prometheus, which scrapes figures that the test serves.
+//! Tests against a real Prometheus server, which scrapes metrics that the test serves.
 
 use std::time::Duration;
 
 use navarch_host::Clock;
 use navarch_scaling::metrics_source::MetricValue;
 
-use super::{ALL, Bench, Canned, INTERVAL_MS, START_MS, http, process, skip};
+use super::{ALL, Fixture, INTERVAL_MS, MockServer, START_MS, http, process, skip};
 
-/// How long it may take to start and to scrape: far above what it takes, for machines are busy.
+/// The timeout for Prometheus to start and scrape. It is generous to allow for busy machines.
 const LIMIT: Duration = Duration::from_secs(60);
 
-const FIGURES: &str = "\
+const METRICS: &str = "\
 # TYPE jobs gauge
 jobs{state=\"waiting\"} 60
 jobs{state=\"running\"} 10
@@ -21,56 +21,56 @@ gpu_busy{node=\"2\"} 10.5
 broken NaN
 ";
 
-/// Without it the source could read its own idea of the protocol, and no server's.
 #[tokio::test]
-async fn the_figures_of_a_real_server() {
+async fn real_prometheus_results_yield_values_or_reasons() {
     let Some(program) = process::program() else {
-        return skip("no prometheus; tests/peers/install.sh installs it");
+        return skip("prometheus is not installed; run tests/peers/install.sh");
     };
-    let body = http("200 OK", FIGURES)
+    let body = http("200 OK", METRICS)
         .replace("\r\nconnection", "\r\ncontent-type: text/plain; version=0.0.4\r\nconnection");
-    let exporter = Canned::start(body).await;
+    let exporter = MockServer::start(body).await;
     let server = process::Process::start(&program, &format!("127.0.0.1:{}", exporter.port));
-    let mut bench = Bench::new(&server.url);
-    bench.spec().utilization_query = "avg(gpu_busy)".to_owned();
-    bench.spec().pending_jobs_query = "jobs{state='waiting'}".to_owned();
-    bench.spec().queue_depth_query = "sum(jobs)".to_owned();
+    let mut fixture = Fixture::new(&server.url);
+    fixture.spec().utilization_query = "avg(gpu_busy)".to_owned();
+    fixture.spec().pending_jobs_query = "jobs{state='waiting'}".to_owned();
+    fixture.spec().queue_depth_query = "sum(jobs)".to_owned();
     let clock = Clock::system();
     let deadline = clock.now() + LIMIT;
     let mut now_ms = START_MS;
-    let figures = loop {
-        let figures = bench.ask(ALL, now_ms).await;
-        if figures.queue_depth == MetricValue::known(70, now_ms) {
-            break figures;
+    let values = loop {
+        let values = fixture.ask(ALL, now_ms).await;
+        if values.queue_depth == MetricValue::known(70, now_ms) {
+            break values;
         }
-        assert!(clock.now() < deadline, "{figures:?}");
-        // Until it listens its refusals come at once; a fresh look takes another interval of LogTime.
+        assert!(clock.now() < deadline, "{values:?}");
+        // Queries fail immediately until the server listens, and each retry needs log time to
+        // advance one interval.
         clock.sleep(Duration::from_millis(100)).await;
         now_ms += INTERVAL_MS;
     };
-    assert_eq!(figures.pending_jobs, MetricValue::known(60, now_ms));
-    assert_eq!(figures.utilization, MetricValue::known(50.5, now_ms));
+    assert_eq!(values.pending_jobs, MetricValue::known(60, now_ms));
+    assert_eq!(values.utilization, MetricValue::known(50.5, now_ms));
 
     for (query, expected) in [
-        ("sum(absent_of_all)", "the answer is empty"),
-        ("jobs", "the answer has several series; aggregate them"),
+        ("sum(absent_of_all)", "the result is empty"),
+        ("jobs", "the result has several series; aggregate them"),
         ("broken", "the value is not a finite number"),
         ("scalar(sum(jobs))", ""),
-        ("'70'", "the answer is a text"),
-        ("jobs[1m]", "the answer is a range; ask for an instant"),
-        ("sum(jobs", "it answers 400: invalid parameter"),
-        ("jobs > 1000", "the answer is empty"),
+        ("'70'", "the result is a string"),
+        ("jobs[1m]", "the result is a range; use an instant vector"),
+        ("sum(jobs", "the server returned 400: invalid parameter"),
+        ("jobs > 1000", "the result is empty"),
         ("-sum(jobs)", "the value is negative"),
     ] {
-        bench.spec().queue_depth_query = query.to_owned();
-        match bench.queue_depth(now_ms).await {
+        fixture.spec().queue_depth_query = query.to_owned();
+        match fixture.queue_depth(now_ms).await {
             MetricValue::Known(reading) => {
                 assert_eq!((reading.value, expected), (70, ""), "{query}")
             }
-            MetricValue::Missing(said) => {
-                assert!(!expected.is_empty() && said.contains(expected), "{query}: {said}");
+            MetricValue::Missing(message) => {
+                assert!(!expected.is_empty() && message.contains(expected), "{query}: {message}");
             }
-            MetricValue::NotTold => panic!("{query}: not told"),
+            MetricValue::NotTold => panic!("{query}: the metric was not provided"),
         }
     }
 }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const ADMIN: &str = "an-admins-token";
-const RIGHTS: &str = "/apis/rbac.authorization.k8s.io/v1";
+const RBAC_API: &str = "/apis/rbac.authorization.k8s.io/v1";
 const ACCOUNTS: &str = "/api/v1/namespaces/default/serviceaccounts";
 const LOOPBACK: &str = "127.0.0.1";
 
@@ -23,34 +23,36 @@ fn free_port() -> u16 {
     TcpListener::bind((LOOPBACK, 0)).unwrap().local_addr().unwrap().port()
 }
 
-/// Where the programs are that a cluster needs.
-pub(crate) struct Programs {
+/// The paths of the binaries that the test cluster needs.
+pub(crate) struct Binaries {
     etcd: PathBuf,
     api_server: PathBuf,
     scheduler: PathBuf,
 }
 
-impl Programs {
-    /// The error says why the test is skipped.
+impl Binaries {
+    /// Locates the binaries, or returns the reason to skip the test.
     pub(crate) fn find() -> Result<Self, String> {
         let peers = navarch_testing::workspace_path("target/peers");
         let servers = peers.join("kubernetes/bin");
-        let programs = Self {
+        let binaries = Self {
             etcd: peers.join("bin/etcd"),
             api_server: servers.join("kube-apiserver"),
             scheduler: servers.join("kube-scheduler"),
         };
-        for path in [&programs.etcd, &programs.api_server, &programs.scheduler] {
+        for path in [&binaries.etcd, &binaries.api_server, &binaries.scheduler] {
             if !path.exists() {
                 let path = path.display();
-                return Err(format!("there is no {path}; tests/peers/install.sh installs it"));
+                return Err(format!(
+                    "{path} does not exist; install it with tests/peers/install.sh"
+                ));
             }
         }
-        Ok(programs)
+        Ok(binaries)
     }
 }
 
-/// A process that ends with the test, also when the test fails.
+/// A child process that is killed on drop, even if the test fails.
 struct Process(Child);
 
 impl Drop for Process {
@@ -60,33 +62,34 @@ impl Drop for Process {
     }
 }
 
-/// An API server with its etcd and the scheduler. There are no controllers and no kubelet: the test writes their part.
+/// A test cluster with etcd, the API server and kube-scheduler. The test plays the part of the
+/// controllers and kubelets.
 pub(crate) struct Cluster {
     client: Client,
     url: String,
-    // The processes end before their folder is deleted.
+    // The processes are declared first, so that they stop before their directory is deleted.
     _processes: Vec<Process>,
     folder: TempDir,
 }
 
 impl Cluster {
-    pub(crate) async fn start(programs: &Programs) -> Self {
+    pub(crate) async fn start(binaries: &Binaries) -> Self {
         let folder = tempfile::Builder::new().prefix("navarch-kubernetes-").tempdir().unwrap();
         let port = free_port();
         let url = format!("https://{LOOPBACK}:{port}");
-        let (etcd, store) = start_etcd(&programs.etcd, folder.path());
-        let api_server = start_api_server(&programs.api_server, folder.path(), (port, &store));
+        let (etcd, store) = start_etcd(&binaries.etcd, folder.path());
+        let api_server = start_api_server(&binaries.api_server, folder.path(), (port, &store));
         let mut processes = vec![etcd, api_server];
         let client = connect(folder.path(), &url).await;
         let kubeconfig = kubeconfig((folder.path(), "admin"), &url, ADMIN).display().to_string();
         let port = free_port().to_string();
         let arguments = ["--kubeconfig", &kubeconfig, "--leader-elect=false", "--bind-address"];
         let arguments = [&arguments[..], &[LOOPBACK, "--secure-port", &port]].concat();
-        processes.push(start(&programs.scheduler, folder.path(), &arguments));
+        processes.push(start(&binaries.scheduler, folder.path(), &arguments));
         Self { client, url, _processes: processes, folder }
     }
 
-    /// The client under test, with this token.
+    /// Returns the client under test, authenticated with `token`.
     pub(crate) fn scheduler(&self, token: &str) -> Kubernetes {
         let options = KubernetesOptions {
             kubeconfig: Some(kubeconfig((self.folder.path(), "navarch"), &self.url, token)),
@@ -106,9 +109,9 @@ impl Cluster {
         for object in manifest.split("\n---\n") {
             let path = match object.lines().find_map(|line| line.strip_prefix("kind: ")).unwrap() {
                 "ServiceAccount" => ACCOUNTS.to_owned(),
-                "ClusterRole" => format!("{RIGHTS}/clusterroles"),
-                "ClusterRoleBinding" => format!("{RIGHTS}/clusterrolebindings"),
-                kind => panic!("teach this test where to send a {kind}"),
+                "ClusterRole" => format!("{RBAC_API}/clusterroles"),
+                "ClusterRoleBinding" => format!("{RBAC_API}/clusterrolebindings"),
+                kind => panic!("this test has no API path for the kind {kind}; add one"),
             };
             let request = self.client.post(format!("{}{path}?fieldValidation=Strict", self.url));
             let request = request.header(CONTENT_TYPE, "application/yaml").bearer_auth(ADMIN);
@@ -117,20 +120,21 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn withdraw_rights(&self) {
-        let path = format!("{RIGHTS}/clusterrolebindings/navarch-scheduler");
-        self.ask("DELETE", &path, Value::Null).await;
+    pub(crate) async fn revoke_permissions(&self) {
+        let path = format!("{RBAC_API}/clusterrolebindings/navarch-scheduler");
+        self.admin_request("DELETE", &path, Value::Null).await;
     }
 
-    /// A token of the account in `scheduler.yaml`.
+    /// Returns a token for the service account in `scheduler.yaml`.
     pub(crate) async fn token(&self) -> String {
         let path = format!("{ACCOUNTS}/navarch-scheduler/token");
-        let token = self.ask("POST", &path, json!({ "spec": {} })).await;
+        let token = self.admin_request("POST", &path, json!({ "spec": {} })).await;
         token["status"]["token"].as_str().unwrap().to_owned()
     }
 
-    /// A request of an admin, which has to succeed. A PATCH with a list is a JSON patch, otherwise a merge patch.
-    pub(crate) async fn ask(&self, method: &str, path: &str, body: Value) -> Value {
+    /// Sends a request as the admin and asserts success. A PATCH body is a JSON patch if it is an
+    /// array, and otherwise a merge patch.
+    pub(crate) async fn admin_request(&self, method: &str, path: &str, body: Value) -> Value {
         let kind = match (method, &body) {
             ("PATCH", Value::Array(_)) => "application/json-patch+json",
             ("PATCH", _) => "application/merge-patch+json",
@@ -157,7 +161,7 @@ fn start(program: &Path, folder: &Path, arguments: &[&str]) -> Process {
     Process(command.spawn().unwrap())
 }
 
-/// The process and the URL for its clients.
+/// Starts etcd and returns its process and client URL.
 fn start_etcd(program: &Path, folder: &Path) -> (Process, String) {
     let [clients, peers] =
         [free_port(), free_port()].map(|port| format!("http://{LOOPBACK}:{port}"));
@@ -177,7 +181,7 @@ fn start_api_server(program: &Path, folder: &Path, (port, store): (u16, &str)) -
     let path = |name: &str| folder.join(name).display().to_string();
     let key = path("account.key");
     let made = Command::new("openssl").args(["genrsa", "-out", &key, "2048"]).output().unwrap();
-    assert!(made.status.success(), "openssl cannot make a key: {made:?}");
+    assert!(made.status.success(), "openssl could not generate a key: {made:?}");
     fs::write(path("tokens.csv"), format!("{ADMIN},admin,1,system:masters\n")).unwrap();
     let arguments = [
         &format!("--etcd-servers={store}"),
@@ -192,13 +196,14 @@ fn start_api_server(program: &Path, folder: &Path, (port, store): (u16, &str)) -
         &format!("--service-account-key-file={key}"),
         &format!("--service-account-signing-key-file={key}"),
         "--service-cluster-ip-range=10.214.0.0/24",
-        // Pods would need a service account, which a controller makes, and nodes would get a taint, which another removes.
+        // These plugins depend on controllers that create service accounts and remove node taints.
         "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition",
     ];
     start(program, folder, &arguments)
 }
 
-/// A client for the admin, once the server is ready and has made the namespace `default`.
+/// Waits until the API server is ready and the `default` namespace exists, and returns an admin
+/// client.
 async fn connect(folder: &Path, url: &str) -> Client {
     let clock = Clock::system();
     let mut admin: Option<Client> = None;
@@ -218,10 +223,10 @@ async fn connect(folder: &Path, url: &str) -> Client {
         }
     }
     let log = fs::read_to_string(folder.join("kube-apiserver.log")).unwrap_or_default();
-    panic!("the API server does not start: {}", &log[log.len().saturating_sub(3_000)..]);
+    panic!("the API server did not start: {}", &log[log.len().saturating_sub(3_000)..]);
 }
 
-/// A file for kubectl, the client under test and the servers.
+/// Writes a kubeconfig for the given token and returns its path.
 fn kubeconfig((folder, name): (&Path, &str), url: &str, token: &str) -> PathBuf {
     let file = folder.join(format!("{name}.kubeconfig"));
     let cluster = json!({ "server": url, "certificate-authority": "certificates/apiserver.crt" });

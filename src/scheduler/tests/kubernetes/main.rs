@@ -1,4 +1,5 @@
-//! The client of Kubernetes against a real API server, with the rights of `deploy/kubernetes/scheduler.yaml` and no others.
+//! Tests the Kubernetes client against a real API server, with only the permissions from
+//! `deploy/kubernetes/scheduler.yaml`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -15,45 +16,45 @@ use navarch_scheduler::{
 };
 use serde_json::{Value, json};
 
-use self::cluster::{Cluster, Programs};
+use self::cluster::{Binaries, Cluster};
 
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const BUDGETS: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets";
 
-/// Without it a change of the client, of its rights or of the API would break somebody's cluster first.
 #[tokio::test]
-async fn kubernetes_does_what_the_client_expects() {
-    let programs = match Programs::find() {
-        Ok(programs) => programs,
+async fn client_works_against_real_api_server_with_shipped_rbac_rules() {
+    let binaries = match Binaries::find() {
+        Ok(binaries) => binaries,
         Err(why) => {
             let _ = writeln!(io::stderr(), "SKIPPED: {why}");
             return;
         }
     };
-    let cluster = Cluster::start(&programs).await;
+    let cluster = Cluster::start(&binaries).await;
     cluster.apply_manifest().await;
     let scheduler = cluster.scheduler(&cluster.token().await);
     pods_wait_for_machines(&cluster, &scheduler).await;
     cordons_keep_other_taints(&cluster, &scheduler).await;
     evictions_respect_budgets(&cluster, &scheduler).await;
-    small_pods_end_before_their_machine(&cluster, &scheduler).await;
-    a_namespace_that_is_deleted_is_no_error(&cluster, &scheduler).await;
+    eviction_waits_for_small_pods(&cluster, &scheduler).await;
+    terminating_namespace_is_not_an_error(&cluster, &scheduler).await;
     health_is_a_condition(&cluster, &scheduler).await;
     listings_have_several_pages(&cluster, &scheduler).await;
-    refusals_say_what_to_do(&cluster).await;
+    auth_errors_include_remedy(&cluster).await;
 }
 
-/// A node with 8 GPUs.
+/// Creates a node with 8 GPUs.
 async fn add_node(cluster: &Cluster, name: &str) {
     let spec = json!({ "providerID": format!("aws:///eu/i-{name}") });
     let node = json!({ "metadata": { "name": name }, "spec": spec });
-    cluster.ask("POST", "/api/v1/nodes", node).await;
+    cluster.admin_request("POST", "/api/v1/nodes", node).await;
     let room = json!({ "cpu": "8", "memory": "8Gi", "pods": "99", "nvidia.com/gpu": "8" });
     let status = json!({ "status": { "capacity": room, "allocatable": room } });
-    cluster.ask("PATCH", &format!("/api/v1/nodes/{name}/status"), status).await;
+    cluster.admin_request("PATCH", &format!("/api/v1/nodes/{name}/status"), status).await;
 }
 
-/// A Pod of an owner of this kind; empty: a bare one.
+/// Returns a Pod manifest with an owner of the given kind, or without an owner if the kind is
+/// empty.
 fn pod(name: &str, owner: &str, gpus: u32) -> Value {
     let limits = if gpus > 0 { json!({ "nvidia.com/gpu": gpus }) } else { json!({}) };
     let container = json!({ "name": "it", "image": "it", "resources": { "limits": limits } });
@@ -65,69 +66,75 @@ fn pod(name: &str, owner: &str, gpus: u32) -> Value {
     })
 }
 
-/// A Pod that runs on a node, as its kubelet would report it.
+/// Creates a Pod on `node` and marks it as running, as a kubelet would.
 async fn run_pod(cluster: &Cluster, node: &str, mut pod: Value) {
     pod["spec"]["nodeName"] = json!(node);
-    let created = cluster.ask("POST", PODS, pod).await;
+    let created = cluster.admin_request("POST", PODS, pod).await;
     let ready = json!({ "type": "Ready", "status": "True" });
     let status = json!({ "status": { "phase": "Running", "conditions": [ready] } });
     let name = created["metadata"]["name"].as_str().unwrap();
-    cluster.ask("PATCH", &format!("{PODS}/{name}/status"), status).await;
+    cluster.admin_request("PATCH", &format!("{PODS}/{name}/status"), status).await;
 }
 
-/// What a kubelet does when the containers of deleted Pods have stopped.
+/// Completes the deletion of Pods, as a kubelet does once their containers have stopped.
 async fn finish_pods(cluster: &Cluster, pods: &[&str]) {
     for pod in pods {
-        cluster.ask("DELETE", &format!("{PODS}/{pod}?gracePeriodSeconds=0"), Value::Null).await;
+        cluster
+            .admin_request("DELETE", &format!("{PODS}/{pod}?gracePeriodSeconds=0"), Value::Null)
+            .await;
     }
 }
 
-/// A disruption budget that allows no eviction, with the status that its controller would write.
+/// Creates a disruption budget that allows no evictions, including the status that its controller
+/// would write.
 async fn add_budget(cluster: &Cluster, name: &str, app: &str) {
     let selector = json!({ "matchLabels": { "app": app } });
     let budget = json!({ "metadata": { "name": name }, "spec": { "minAvailable": 1, "selector": selector } });
-    cluster.ask("POST", BUDGETS, budget).await;
+    cluster.admin_request("POST", BUDGETS, budget).await;
     let status = json!({
         "observedGeneration": 1, "disruptionsAllowed": 0, "currentHealthy": 1, "desiredHealthy": 1, "expectedPods": 1,
     });
-    cluster.ask("PATCH", &format!("{BUDGETS}/{name}/status"), json!({ "status": status })).await;
+    cluster
+        .admin_request("PATCH", &format!("{BUDGETS}/{name}/status"), json!({ "status": status }))
+        .await;
 }
 
 fn node<'a>(snapshot: &'a Snapshot, name: &str) -> &'a SchedulerNode {
     snapshot.nodes.iter().find(|node| node.name == name).unwrap()
 }
 
-/// The ids of the work on a node.
+/// Returns the IDs of the work on a node.
 async fn work(scheduler: &Kubernetes, name: &str) -> Vec<String> {
     let snapshot = scheduler.look().await.unwrap();
     node(&snapshot, name).work.iter().map(|work| work.id.clone()).collect()
 }
 
-/// Looks until `is_so`, for a minute.
-async fn wait_for(scheduler: &Kubernetes, is_so: impl Fn(&Snapshot) -> bool) -> Snapshot {
+/// Polls for up to a minute until a snapshot satisfies the condition.
+async fn wait_for(scheduler: &Kubernetes, predicate: impl Fn(&Snapshot) -> bool) -> Snapshot {
     let clock = Clock::system();
     let mut snapshot = Snapshot::default();
     for _ in 0..300 {
         snapshot = scheduler.look().await.unwrap();
-        if is_so(&snapshot) {
+        if predicate(&snapshot) {
             return snapshot;
         }
         clock.sleep(Duration::from_millis(200)).await;
     }
-    panic!("this does not change: {snapshot:?}");
+    panic!("timed out waiting for the expected snapshot: {snapshot:?}");
 }
 
-/// Without it a pool would not grow for Pods that find no node, or Pods would still come to a cordoned node.
+/// Checks that unschedulable GPU Pods are reported as demand, and are scheduled only after the node
+/// is uncordoned.
 async fn pods_wait_for_machines(cluster: &Cluster, scheduler: &Kubernetes) {
     add_node(cluster, "gpus").await;
     scheduler.hold("gpus", "XID 79").await.unwrap();
-    cluster.ask("POST", PODS, pod("train", "Job", 8)).await;
+    cluster.admin_request("POST", PODS, pod("train", "Job", 8)).await;
     let mut claims = pod("claims", "", 1);
     claims["spec"]["volumes"] =
         json!([{ "name": "data", "persistentVolumeClaim": { "claimName": "absent" } }]);
     claims["spec"]["nodeSelector"] = json!({ "pool": "training" });
-    cluster.ask("POST", PODS, claims).await;
-    cluster.ask("POST", PODS, pod("small", "", 0)).await;
+    cluster.admin_request("POST", PODS, claims).await;
+    cluster.admin_request("POST", PODS, pod("small", "", 0)).await;
     let snapshot = wait_for(scheduler, |snapshot| snapshot.waiting.len() == 2).await;
     let [train, claims] = &snapshot.waiting[..] else { unreachable!() };
     assert_eq!((train.id.as_str(), train.count, train.gpus), ("Job default/owner", 1, 8));
@@ -143,18 +150,18 @@ async fn pods_wait_for_machines(cluster: &Cluster, scheduler: &Kubernetes) {
     scheduler.remove("gpus").await.unwrap();
 }
 
-/// Without it a cordon could remove a taint that somebody else sets at the same time.
+/// Checks that cordoning preserves taints that another client adds concurrently.
 async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
     add_node(cluster, "held").await;
     let path = "/api/v1/nodes/held";
     let taint = |key: &str| json!({ "key": key, "value": "h100", "effect": "NoSchedule" });
     let spec = json!({ "spec": { "taints": [taint("gpu")], "unschedulable": true } });
-    cluster.ask("PATCH", path, spec).await;
+    cluster.admin_request("PATCH", path, spec).await;
     let others = async {
         for number in 0..3 {
             let taint = taint(&format!("other-{number}"));
             let add = json!([{ "op": "add", "path": "/spec/taints/-", "value": taint }]);
-            cluster.ask("PATCH", path, add).await;
+            cluster.admin_request("PATCH", path, add).await;
         }
     };
     let (held, ()) = tokio::join!(scheduler.hold("held", "XID 79"), others);
@@ -165,8 +172,8 @@ async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
     assert_eq!(seen.cordoned_by_us.as_deref(), Some("XID 79"));
     assert!(seen.cordoned_by_others.is_some());
     assert!(seen.machine_ids.contains(&"i-held".to_owned()), "{seen:?}");
-    let spec = async || cluster.ask("GET", path, Value::Null).await["spec"].clone();
-    // Four taints of others, and ours.
+    let spec = async || cluster.admin_request("GET", path, Value::Null).await["spec"].clone();
+    // The node has four other taints plus Navarch's.
     assert_eq!(spec().await["taints"].as_array().unwrap().len(), 5);
     for _ in 0..2 {
         scheduler.release("held").await.unwrap();
@@ -181,12 +188,13 @@ async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
     for _ in 0..2 {
         scheduler.remove("held").await.unwrap();
     }
-    // Nothing is left to cordon.
+    // Cordoning a removed node succeeds and does nothing.
     scheduler.hold("held", "XID 79").await.unwrap();
     assert!(scheduler.look().await.unwrap().nodes.is_empty());
 }
 
-/// Without it a service would lose its last Pod, a job its work, or a deadline would not empty a node.
+/// Checks that eviction respects disruption budgets and Jobs until the deadline, and then empties
+/// the node.
 async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     add_node(cluster, "busy").await;
     for (name, owner, gpus) in [
@@ -213,56 +221,58 @@ async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     assert_eq!(ending.map(|work| work.id.as_str()).collect::<Vec<_>>(), ["Pod default/serving"]);
 
     let why = scheduler.evict("busy", Eviction::Everything).await.unwrap_err().to_string();
-    assert_eq!(why, "still ending: Pod default/kept");
+    assert_eq!(why, "still terminating: Pod default/kept");
     let snapshot = scheduler.look().await.unwrap();
     let work_left = &node(&snapshot, "busy").work;
     assert!(work_left.len() == 5 && work_left.iter().all(|work| work.ends_by_ms.is_some()));
-    // What is left is work. The drain ends after its deadline even if a Pod never ends.
+    // Only terminating Pods remain, and they must not block a drain after its deadline.
     scheduler.evict("busy", Eviction::Everything).await.unwrap();
     finish_pods(cluster, &["kept", "twice", "serving", "job", "bare"]).await;
     for eviction in [Eviction::Graceful, Eviction::Everything] {
         scheduler.evict("busy", eviction).await.unwrap();
     }
     assert!(work(scheduler, "busy").await.is_empty());
-    cluster.ask("GET", &format!("{PODS}/daemon"), Value::Null).await;
+    cluster.admin_request("GET", &format!("{PODS}/daemon"), Value::Null).await;
 }
 
-/// Without it a drain would end, and the machine go, while a small Pod still saves its state.
-async fn small_pods_end_before_their_machine(cluster: &Cluster, scheduler: &Kubernetes) {
+/// Checks that eviction does not succeed while a small Pod is still terminating.
+async fn eviction_waits_for_small_pods(cluster: &Cluster, scheduler: &Kubernetes) {
     run_pod(cluster, "busy", pod("small", "ReplicaSet", 0)).await;
     assert!(work(scheduler, "busy").await.is_empty());
     for _ in 0..2 {
         let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
-        assert_eq!(why, "still ending: Pod default/small");
+        assert_eq!(why, "still terminating: Pod default/small");
         assert_eq!(work(scheduler, "busy").await, ["Pod default/small"]);
     }
-    // The same on a node that only a person has cordoned.
+    // The Pod also counts as work on a node that only an operator has cordoned.
     scheduler.release("busy").await.unwrap();
     let cordon = |is: bool| json!({ "spec": { "unschedulable": is } });
-    cluster.ask("PATCH", "/api/v1/nodes/busy", cordon(true)).await;
+    cluster.admin_request("PATCH", "/api/v1/nodes/busy", cordon(true)).await;
     assert_eq!(work(scheduler, "busy").await, ["Pod default/small"]);
-    cluster.ask("PATCH", "/api/v1/nodes/busy", cordon(false)).await;
+    cluster.admin_request("PATCH", "/api/v1/nodes/busy", cordon(false)).await;
     finish_pods(cluster, &["small"]).await;
     scheduler.evict("busy", Eviction::Graceful).await.unwrap();
 }
 
-/// Without it a drain would report missing rights, because the server refuses evictions in such a namespace with 403.
-async fn a_namespace_that_is_deleted_is_no_error(cluster: &Cluster, scheduler: &Kubernetes) {
+/// Checks that the 403 for an eviction in a terminating namespace is not reported as a missing
+/// permission.
+async fn terminating_namespace_is_not_an_error(cluster: &Cluster, scheduler: &Kubernetes) {
     let namespaces = "/api/v1/namespaces";
-    cluster.ask("POST", namespaces, json!({ "metadata": { "name": "old" } })).await;
+    cluster.admin_request("POST", namespaces, json!({ "metadata": { "name": "old" } })).await;
     let mut pod = pod("last", "ReplicaSet", 0);
     pod["spec"]["nodeName"] = json!("busy");
-    cluster.ask("POST", &format!("{namespaces}/old/pods"), pod).await;
-    cluster.ask("DELETE", &format!("{namespaces}/old"), Value::Null).await;
+    cluster.admin_request("POST", &format!("{namespaces}/old/pods"), pod).await;
+    cluster.admin_request("DELETE", &format!("{namespaces}/old"), Value::Null).await;
     let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
-    assert_eq!(why, "still ending: Pod old/last");
+    assert_eq!(why, "still terminating: Pod old/last");
     let path = format!("{namespaces}/old/pods/last?gracePeriodSeconds=0");
-    cluster.ask("DELETE", &path, Value::Null).await;
+    cluster.admin_request("DELETE", &path, Value::Null).await;
 }
 
-/// Without it others would not learn that a node is unhealthy, or each call would write to the node.
+/// Checks that health is written as a node condition, and that an unchanged verdict causes no
+/// write.
 async fn health_is_a_condition(cluster: &Cluster, scheduler: &Kubernetes) {
-    let read = async || cluster.ask("GET", "/api/v1/nodes/busy", Value::Null).await;
+    let read = async || cluster.admin_request("GET", "/api/v1/nodes/busy", Value::Null).await;
     for (why, status) in [("XID 79", "False"), ("", "True")] {
         scheduler.tell_health("busy", why).await.unwrap();
         let node = read().await;
@@ -278,23 +288,23 @@ async fn health_is_a_condition(cluster: &Cluster, scheduler: &Kubernetes) {
     }
 }
 
-/// Without it nodes beyond the first page would be unknown, and their work, too.
+/// Checks that nodes beyond the first page are listed.
 async fn listings_have_several_pages(cluster: &Cluster, scheduler: &Kubernetes) {
     for number in 0..250 {
         add_node(cluster, &format!("n{number}")).await;
     }
     let snapshot = scheduler.look().await.unwrap();
-    // One more than a page has.
+    // This is one node more than the page size.
     assert_eq!(snapshot.nodes.len(), 251);
 }
 
-/// Without it people would not know how to give Navarch a missing right.
-async fn refusals_say_what_to_do(cluster: &Cluster) {
+/// Checks that authentication and authorization errors include the remedy.
+async fn auth_errors_include_remedy(cluster: &Cluster) {
     let refused = cluster.scheduler("nobodys-token").look().await.unwrap_err();
-    let says = |error: &SchedulerError, remedy: &str| matches!(error, SchedulerError::Refused(why) if why.contains(remedy));
-    assert!(says(&refused, "kubectl create token"), "{refused}");
+    let has_remedy = |error: &SchedulerError, remedy: &str| matches!(error, SchedulerError::Refused(why) if why.contains(remedy));
+    assert!(has_remedy(&refused, "kubectl create token"), "{refused}");
     let scheduler = cluster.scheduler(&cluster.token().await);
-    cluster.withdraw_rights().await;
+    cluster.revoke_permissions().await;
     let refused = scheduler.look().await.unwrap_err();
-    assert!(says(&refused, "apply deploy/kubernetes/scheduler.yaml"), "{refused}");
+    assert!(has_remedy(&refused, "apply deploy/kubernetes/scheduler.yaml"), "{refused}");
 }

@@ -12,7 +12,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// Notes the call and answers what the script says, or an error it asks for.
+    /// Records the call, applies the scripted delay and returns the scripted error, if any.
     async fn enter<T>(&self, method: &'static str, request: &Request<T>) -> Result<(), Status> {
         let (delay, error) = {
             let mut state = self.script.lock();
@@ -60,7 +60,7 @@ impl Service {
         }
     }
 
-    async fn beat(
+    async fn handle_heartbeat(
         &self,
         request: Request<HeartbeatRequest>,
     ) -> Result<Response<HeartbeatResponse>, Status> {
@@ -111,9 +111,9 @@ impl ControlPlaneService for Service {
         let id = request.metadata().get("navarch-request-id").cloned();
         let lost = {
             let mut state = self.script.lock();
-            // As a replica does it: what comes again under the same id is answered from memory.
+            // Like a real replica, the mock ignores a report with a duplicate request ID.
             match id.as_ref().is_some_and(|id| state.report_ids.contains(id)) {
-                true => state.swallowed.push(request.into_inner()),
+                true => state.duplicate_reports.push(request.into_inner()),
                 false => state.reports.push(request.into_inner()),
             }
             state.report_ids.extend(id);
@@ -134,21 +134,21 @@ impl ControlPlaneService for Service {
         &self,
         request: Request<HeartbeatRequest>,
     ) -> Result<Response<HeartbeatResponse>, Status> {
-        self.beat(request).await
+        self.handle_heartbeat(request).await
     }
 
     async fn heartbeat(
         &self,
         request: Request<HeartbeatRequest>,
     ) -> Result<Response<HeartbeatResponse>, Status> {
-        self.beat(request).await
+        self.handle_heartbeat(request).await
     }
 
     async fn get_node_commands(
         &self,
         _: Request<GetNodeCommandsRequest>,
     ) -> Result<Response<GetNodeCommandsResponse>, Status> {
-        Err(Status::unimplemented("not in the toy"))
+        Err(Status::unimplemented("not implemented by the mock replica"))
     }
 
     async fn poll_commands(
@@ -213,20 +213,20 @@ impl ControlPlaneService for Service {
         &self,
         _: Request<IssueCommandRequest>,
     ) -> Result<Response<IssueCommandResponse>, Status> {
-        Err(Status::unimplemented("not in the toy"))
+        Err(Status::unimplemented("not implemented by the mock replica"))
     }
 
     async fn list_instances(
         &self,
         _: Request<ListInstancesRequest>,
     ) -> Result<Response<ListInstancesResponse>, Status> {
-        Err(Status::unimplemented("not in the toy"))
+        Err(Status::unimplemented("not implemented by the mock replica"))
     }
 
     async fn get_instance(
         &self,
         _: Request<GetInstanceRequest>,
     ) -> Result<Response<GetInstanceResponse>, Status> {
-        Err(Status::unimplemented("not in the toy"))
+        Err(Status::unimplemented("not implemented by the mock replica"))
     }
 }

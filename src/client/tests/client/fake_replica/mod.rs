@@ -1,4 +1,4 @@
-//! A replica that is none: the public services over real sockets, with a script for what they answer.
+//! A mock replica that serves the public gRPC services over real sockets, with scripted responses.
 #![allow(
     dead_code,
     missing_docs,
@@ -35,54 +35,55 @@ use tonic::{
 pub mod control_plane;
 mod operator;
 
-/// What the toys saw and what they are to answer; several replicas may share one.
+/// The recorded calls and scripted responses of mock replicas. Several replicas can share one
+/// script.
 #[derive(Default)]
 pub struct Script {
     state: Mutex<State>,
-    /// Woken when a command is queued.
+    /// Notified when a command is queued.
     pub queued: Notify,
 }
 
-/// See [`Script`].
+/// The mutable contents of a [`Script`].
 #[derive(Default)]
 pub struct State {
-    /// Every call: replica, method, metadata.
+    /// All received calls.
     pub calls: Vec<Call>,
-    /// Errors that the next calls get instead of an answer, by replica.
+    /// Errors to return for the next calls, each with the address of the replica that returns it.
     pub errors: VecDeque<(String, Status)>,
-    /// What every replica names as the leader.
+    /// The leader address that every replica reports.
     pub leader: Option<String>,
-    /// How long each call takes.
+    /// Latency added to each call.
     pub delay: Duration,
-    /// Nodes that are known; registration adds them.
+    /// IDs of the registered nodes.
     pub nodes: Vec<String>,
-    /// Delivered until acknowledged.
+    /// Queued commands, which are redelivered until acknowledged.
     pub commands: Vec<NodeCommand>,
-    /// Acknowledgements that arrived: command, result, output, error.
+    /// Received acknowledgments as (command ID, result, output, error).
     pub acknowledged: Vec<(String, i32, String, String)>,
-    /// How many acknowledgements are lost after they took effect on nothing.
+    /// Number of upcoming acknowledgments that fail without taking effect.
     pub lose_acknowledgements: usize,
-    /// Told in heartbeat answers.
+    /// The interval returned in heartbeat responses.
     pub next_interval_ms: u32,
-    /// Told in registrations, seconds.
+    /// The heartbeat interval returned at registration, in seconds.
     pub heartbeat_interval: i32,
-    /// How often the checks are asked for, seconds.
+    /// The health check interval returned at registration, in seconds.
     pub check_interval: i32,
     /// Health reports that took effect.
     pub reports: Vec<navarch_proto::api::ReportHealthRequest>,
-    /// Health reports that did not, because their request id was known.
-    pub swallowed: Vec<navarch_proto::api::ReportHealthRequest>,
-    /// The request ids of health reports.
+    /// Health reports that were ignored because their request ID was a duplicate.
+    pub duplicate_reports: Vec<navarch_proto::api::ReportHealthRequest>,
+    /// The request IDs of all received health reports.
     pub report_ids: Vec<MetadataValue<Ascii>>,
-    /// How many reports take effect without an answer.
+    /// Number of upcoming health reports that take effect but return an error.
     pub lose_reports: usize,
-    /// Registrations that arrived.
+    /// Received registration requests.
     pub registrations: Vec<navarch_proto::api::RegisterNodeRequest>,
-    /// Heartbeats that arrived.
+    /// Received heartbeats.
     pub heartbeats: Vec<navarch_proto::api::HeartbeatRequest>,
 }
 
-/// One call that arrived.
+/// A call received by a mock replica.
 pub struct Call {
     pub replica: String,
     pub method: &'static str,
@@ -90,7 +91,7 @@ pub struct Call {
 }
 
 impl Call {
-    /// A metadata value, empty where absent.
+    /// Returns a metadata value, or an empty string if the key is absent.
     pub fn text(&self, key: &str) -> &str {
         self.metadata.get(key).map_or("", |value| value.to_str().unwrap())
     }
@@ -110,14 +111,14 @@ impl Script {
         self.state.lock().unwrap()
     }
 
-    /// How many calls of `method` arrived at `replica`; empty: at any.
+    /// Counts the calls of `method` at `replica`, or at all replicas if `replica` is empty.
     pub fn count(&self, replica: &str, method: &str) -> usize {
         let here = |call: &&Call| replica.is_empty() || call.replica == replica;
         let state = self.lock();
         state.calls.iter().filter(here).filter(|call| call.method == method).count()
     }
 
-    /// Waits until `ready`, at most 20 s of real time.
+    /// Waits until `ready` returns true. Panics after 20 s of real time.
     pub async fn until(&self, what: &str, ready: impl Fn(&State) -> bool) {
         for _ in 0..4_000 {
             if ready(&self.lock()) {
@@ -125,18 +126,18 @@ impl Script {
             }
             Clock::system().sleep(Duration::from_millis(5)).await;
         }
-        panic!("not within 20 s: {what}");
+        panic!("timed out after 20 s waiting for: {what}");
     }
 }
 
-/// A running toy. Dropping it is `kill -9`: its runtime goes, and all its sockets with it.
-pub struct Toy {
+/// A running mock replica. Dropping it closes its runtime and all sockets abruptly, like `kill -9`.
+pub struct MockReplica {
     pub address: String,
     runtime: Option<Runtime>,
     stop: Option<oneshot::Sender<()>>,
 }
 
-impl Toy {
+impl MockReplica {
     pub fn start(script: &Arc<Script>) -> Self {
         Self::start_at("127.0.0.1:0".parse().unwrap(), script, None)
     }
@@ -172,7 +173,7 @@ impl Toy {
         Self { address, runtime: Some(runtime), stop: Some(stop) }
     }
 
-    /// Ends the way a replica does on SIGTERM: no new calls, those in flight are finished.
+    /// Shuts down like a replica on SIGTERM: new calls are refused and in-flight calls complete.
     pub fn stop_gracefully(&mut self) {
         let _ = self.stop.take().unwrap().send(());
     }
@@ -190,7 +191,7 @@ impl Toy {
     }
 }
 
-impl Drop for Toy {
+impl Drop for MockReplica {
     fn drop(&mut self) {
         self.end();
     }
@@ -200,7 +201,7 @@ pub fn options() -> ClientOptions {
     ClientOptions::new(Clock::system(), SystemSpawner::current())
 }
 
-pub fn client(toys: &[&Toy], options: ClientOptions) -> Client {
-    let endpoints: Vec<_> = toys.iter().map(|toy| toy.address.clone()).collect();
+pub fn client(mocks: &[&MockReplica], options: ClientOptions) -> Client {
+    let endpoints: Vec<_> = mocks.iter().map(|mock| mock.address.clone()).collect();
     Client::new(&endpoints, options).unwrap()
 }

@@ -2,7 +2,8 @@ use navarch_proto::api::{operator_service_server::OperatorService, *};
 use tokio_stream::Iter;
 use tonic::{Request, Response, Status};
 
-/// A journal of three events that then ends, and nothing else.
+/// A mock operator service whose event stream yields three events and then fails. All other methods
+/// are unimplemented.
 pub struct Service;
 
 macro_rules! absent {
@@ -24,7 +25,7 @@ macro_rules! absent {
             }
 
             $(async fn $name(&self, _: Request<$request>) -> Result<Response<$response>, Status> {
-                Err(Status::unimplemented("not in the toy"))
+                Err(Status::unimplemented("not implemented by the mock replica"))
             })+
         }
     };

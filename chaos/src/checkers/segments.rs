@@ -1,0 +1,70 @@
+//! Splits a register's history into segments at reads that overlap no other call, where the value
+//! is known. This keeps each search short in long runs. A write with an unknown outcome may take
+//! effect in any later segment, so it is added to all of them. That is lenient, but never reports a
+//! false violation.
+
+use porcupine_rs::Operation as Searched;
+
+use super::register_model::{RegisterModel, Step};
+use crate::history::{End, Operation, PastCall, Value};
+
+/// Minimum number of calls in a segment.
+const MIN_SEGMENT_CALLS: usize = 500;
+
+/// A call in the form that the linearizability checker accepts.
+pub(super) type Call = Searched<RegisterModel>;
+
+/// Splits one register's calls, sorted by start time, into segments.
+pub(super) fn of(calls: &[&PastCall<'_>]) -> Vec<Vec<Call>> {
+    let mut stretches = Vec::new();
+    let (mut present, mut open): (Vec<Call>, Vec<Call>) = (Vec::new(), Vec::new());
+    // This is the latest return time of any completed call so far.
+    let mut latest = -1;
+    for (index, past) in calls.iter().enumerate() {
+        let Some(call) = searched(past) else { continue };
+        let next_begins = calls.get(index + 1).map_or(i64::MAX, |next| position(next.began));
+        let alone = call.call_time > latest && call.return_time < next_begins;
+        latest = if call.return_time == i64::MAX { latest } else { latest.max(call.return_time) };
+        if call.return_time == i64::MAX {
+            open.push(call.clone());
+        }
+        let cut = alone && matches!(call.op, Step::Read(_)) && present.len() >= MIN_SEGMENT_CALLS;
+        present.push(call.clone());
+        if cut {
+            stretches.push(std::mem::take(&mut present));
+            // The next segment starts with this read, which establishes the register's value.
+            present.push(call);
+            present.extend(open.iter().cloned());
+        }
+    }
+    stretches.push(present);
+    stretches
+}
+
+/// Converts a call for the checker. Returns `None` if the call had no effect and returned no value.
+fn searched(past: &PastCall<'_>) -> Option<Call> {
+    let (value, return_time) = match past.end {
+        End::Ok { at, value, .. } => (value, position(at)),
+        End::Unknown => (None, i64::MAX),
+        End::Failed => return None,
+    };
+    let step = match (past.operation, value) {
+        (Operation::Read { .. }, Some(Value::Register(value))) => Step::Read(*value),
+        (Operation::Write { value, .. }, _) => Step::Write(*value),
+        (Operation::CompareAndSet { expected, value, .. }, response) => {
+            let swapped = match response {
+                Some(Value::Swapped(swapped)) => Some(*swapped),
+                _ => None,
+            };
+            Step::CompareAndSet { expected: *expected, value: *value, swapped }
+        }
+        _ => return None,
+    };
+    let call_time = position(past.began);
+    Some(Call { client_id: Some(past.client), call_time, return_time, op: step, metadata: None })
+}
+
+/// Converts a position in the history to a logical timestamp.
+fn position(index: usize) -> i64 {
+    i64::try_from(index).unwrap_or(i64::MAX - 1)
+}

@@ -1,0 +1,150 @@
+use std::{collections::BTreeMap, time::Duration};
+
+use navarch_client::{CallOptions, Client, rpc::ListCommands};
+use navarch_proto::api;
+
+use super::{Machines, setup::POOL};
+use crate::{
+    error::ChaosError,
+    evidence::{Evidence, Window, cloud, group},
+    history::Event,
+    host::Host,
+    invariants::{self, Invariant},
+    proc::Group,
+    record::Verdict,
+    wait::until,
+};
+
+/// Timeout for the fleet to converge. An instance missing from a listing is doubted for over a
+/// minute, and backoffs after failures last about as long.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(300);
+/// Timeout for each API call.
+const LIMIT: Duration = Duration::from_secs(10);
+
+/// The invariants checked in every scenario with instances.
+pub(super) const INVARIANTS: [&dyn Invariant; 12] = [
+    &invariants::LaunchedOnce,
+    &invariants::IntentFirst,
+    &invariants::NothingLeaks,
+    &invariants::WithinMaximum,
+    &invariants::OneSessionActs,
+    &invariants::TerminateReason,
+    &invariants::JournalContiguous,
+    &invariants::JournalEqual,
+    &invariants::StatesEqual,
+    &invariants::TimeForward,
+    &invariants::CommandsOnce,
+    &invariants::HealthyKept,
+];
+
+/// The actor that terminates instances above a pool's target, even healthy ones.
+const SCALES_DOWN: &str = "controller:scale-down";
+
+/// Waits until instances, records and targets match, then collects the evidence for the invariants.
+pub(super) async fn peace(
+    host: &Host,
+    replicas: &Group,
+    machines: &Machines,
+    (history, issued): (Vec<Event>, Vec<(String, String)>),
+) -> Result<Evidence, ChaosError> {
+    let (client, cloud) = (replicas.client()?, replicas.cloud_address());
+    let quiet = until(host, "fleet convergence", CONVERGENCE_TIMEOUT, || async {
+        host.clock.sleep(Duration::from_millis(500)).await;
+        quiet(host, &client, &cloud, machines).await
+    })
+    .await;
+    let quiet = match quiet {
+        Ok(evidence) => evidence,
+        // If the fleet never converges, `nothing-leaks` reports that from the final state.
+        Err(ChaosError::Late { .. }) => {
+            fleet_evidence(host, &client, &cloud, machines).await.map_err(tool_error)?
+        }
+        Err(error) => return Err(error),
+    };
+    let ledger = cloud::ledger(host, &cloud).await.map_err(tool_error)?;
+    let receipts = cloud::receipts(host, &cloud).await.map_err(tool_error)?;
+    let journals = group::journals(replicas).await?;
+    Ok(Evidence {
+        history,
+        heartbeats: cloud::heartbeats(host, &cloud).await.map_err(tool_error)?,
+        // The window covers the whole run: a node that sends heartbeats may be terminated only by a
+        // scale-down.
+        failovers: vec![Window { from_ms: 0, until_ms: u64::MAX }],
+        terminated: journals.values().flatten().filter_map(scaled_down).collect(),
+        journals,
+        states: group::sample_states(host, replicas).await,
+        ledger: Some(ledger),
+        commands: ended(host, &client, &issued).await,
+        receipts: Some(receipts),
+        ..quiet
+    })
+}
+
+/// Returns the instance that `event` terminates in a scale-down, if any.
+fn scaled_down(event: &api::FleetEvent) -> Option<String> {
+    let given = event.kind == "instance-terminating" && event.actor == SCALES_DOWN;
+    event.subject.strip_prefix("instance/").filter(|_| given).map(str::to_owned)
+}
+
+/// Waits for the issued commands to finish or expire and returns them, skipping nodes that no
+/// longer exist.
+async fn ended(host: &Host, client: &Client, issued: &[(String, String)]) -> Vec<api::CommandInfo> {
+    let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (node, command) in issued {
+        nodes.entry(node).or_default().push(command);
+    }
+    let mut found = Vec::new();
+    for (node_id, commands) in nodes {
+        let finished = until(host, "completion of commands", LIMIT, || async {
+            let request = api::ListCommandsRequest { node_id: node_id.to_owned() };
+            let answer = client.call::<ListCommands>(request, &CallOptions::within(LIMIT)).await;
+            // A terminated node is removed along with its commands.
+            let Ok(answer) = answer else { return Ok(Vec::new()) };
+            let all = answer.message.commands.into_iter();
+            let ours: Vec<_> =
+                all.filter(|one| commands.contains(&one.command_id.as_str())).collect();
+            let ended = |one: &api::CommandInfo| match one.state() {
+                api::CommandState::Succeeded
+                | api::CommandState::Failed
+                | api::CommandState::Expired => true,
+                api::CommandState::Unknown
+                | api::CommandState::Queued
+                | api::CommandState::Delivered => false,
+            };
+            if ours.iter().all(ended) { Ok(ours) } else { Err(format!("{ours:?}")) }
+        });
+        found.extend(finished.await.unwrap_or_default());
+    }
+    found
+}
+
+async fn quiet(
+    host: &Host,
+    client: &Client,
+    cloud: &str,
+    machines: &Machines,
+) -> Result<Evidence, String> {
+    let evidence = fleet_evidence(host, client, cloud, machines).await?;
+    let leaks = invariants::NothingLeaks.check(&evidence);
+    if leaks.verdict() == Verdict::Held { Ok(evidence) } else { Err(format!("{leaks:?}")) }
+}
+
+async fn fleet_evidence(
+    host: &Host,
+    client: &Client,
+    cloud: &str,
+    machines: &Machines,
+) -> Result<Evidence, String> {
+    let text = |error: ChaosError| error.to_string();
+    Ok(Evidence {
+        pools: Some(group::pools(client).await.map_err(text)?),
+        instances: Some(group::instances(client).await.map_err(text)?),
+        machines: Some(cloud::machines(host, cloud).await?),
+        maxima: [(POOL.to_owned(), machines.most)].into(),
+        ..Evidence::default()
+    })
+}
+
+fn tool_error(problem: String) -> ChaosError {
+    ChaosError::Tool { program: "the fake cloud".to_owned(), problem }
+}

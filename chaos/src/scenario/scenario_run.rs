@@ -1,0 +1,271 @@
+use std::time::Duration;
+
+use navarch_host::{Instant, SharedRng};
+use serde::Serialize;
+
+use super::{
+    Plan, Scenario, ScheduledFault, SuiteContext,
+    load::{CheckResults, ScenarioLoad, StoppedLoad},
+    load_points::load_points,
+    setup,
+};
+use crate::{
+    error::ChaosError,
+    faults::{EffectCheck, Fault, InjectOutcome, TestCluster, catalog},
+    host::Host,
+    invariants,
+    load::Counts,
+    record::{FaultRecord, Injection, InvariantRecord, LoadPoint, RunRecord, Verdict},
+    report::millis_of,
+    runs::Build,
+};
+
+/// Timeout for all replicas to become ready after all faults are healed.
+const BACK_LIMIT: Duration = Duration::from_secs(90);
+
+/// The results of one scenario run.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct ScenarioRun {
+    /// The scenario's name.
+    pub name: String,
+    /// The random seed.
+    pub seed: u64,
+    /// The duration of the run, in milliseconds.
+    pub took_ms: u64,
+    /// The start time, in milliseconds since the Unix epoch.
+    pub started_unix_ms: u64,
+    /// The record of each fault.
+    pub faults: Vec<FaultRecord>,
+    /// The result for each invariant.
+    pub invariants: Vec<InvariantRecord>,
+    /// Client throughput and latency over time.
+    pub load: Vec<LoadPoint>,
+    /// The counts of client calls.
+    pub counts: Counts,
+    /// The violations found.
+    pub violations: Vec<String>,
+}
+
+/// A fault that has been injected but not yet healed.
+struct Open {
+    fault: Box<dyn Fault>,
+    until: Duration,
+    /// The index of the fault's record.
+    record: usize,
+}
+
+struct Run {
+    host: Host,
+    stage: TestCluster,
+    start: Instant,
+    records: Vec<FaultRecord>,
+    open: Vec<Open>,
+}
+
+/// Runs `scenario` with `seed`: starts the group, injects and heals the faults, and checks the
+/// invariants.
+///
+/// # Errors
+///
+/// Fails if the run cannot be completed.
+pub async fn perform(
+    host: &Host,
+    means: &SuiteContext,
+    scenario: &Scenario,
+    seed: u64,
+) -> Result<ScenarioRun, ChaosError> {
+    let (started, started_unix_ms) = (host.clock.now(), host.clock.wall_ms());
+    let (stage, fleet, _folder) = setup::set(host, means, scenario, seed).await?;
+    let chance = SharedRng::seeded(!seed);
+    let workload = ScenarioLoad::start(host, &stage.group, scenario, &fleet, &chance).await?;
+    let (records, open) = (Vec::new(), Vec::new());
+    let mut run = Run { host: host.clone(), stage, start: host.clock.now(), records, open };
+    run.play(&Plan::of(scenario, seed).acts, scenario.length).await;
+    let back = run.recover().await;
+    let stopped = workload.stop().await;
+    let mut performance = ScenarioRun {
+        name: scenario.name.clone(),
+        seed,
+        started_unix_ms,
+        load: load_points(&stopped.events()),
+        counts: stopped.counts(),
+        ..ScenarioRun::default()
+    };
+    performance.judge(&mut run, back, stopped, scenario).await?;
+    performance.faults = run.records;
+    performance.require_an_injected_fault();
+    performance.took_ms = millis_of(host.clock.now().since(started));
+    if !performance.violations.is_empty() {
+        let kept = run.stage.group.keep_files();
+        eprintln!("{}: the group's files are kept in {}", scenario.name, kept.display());
+    }
+    Ok(performance)
+}
+
+impl Run {
+    /// Injects and heals each fault at its scheduled time.
+    async fn play(&mut self, acts: &[ScheduledFault], length: Duration) {
+        for act in acts {
+            self.heal_until(act.at).await;
+            self.wait_for(act.at).await;
+            self.begin(act).await;
+        }
+        self.heal_until(length).await;
+        self.wait_for(length).await;
+        self.heal_until(Duration::MAX).await;
+    }
+
+    /// Heals every fault that is due by `limit`, each at its scheduled time.
+    async fn heal_until(&mut self, limit: Duration) {
+        loop {
+            let next = self.open.iter().enumerate().min_by_key(|(_, open)| open.until);
+            let Some((index, until)) = next.map(|(index, open)| (index, open.until)) else {
+                return;
+            };
+            if until > limit {
+                return;
+            }
+            self.wait_for(until).await;
+            let open = self.open.remove(index);
+            self.heal(open).await;
+        }
+    }
+
+    async fn wait_for(&self, at: Duration) {
+        self.host.clock.sleep_until(self.start + at).await;
+    }
+
+    fn now_ms(&self) -> u64 {
+        millis_of(self.host.clock.now().since(self.start))
+    }
+
+    async fn begin(&mut self, act: &ScheduledFault) {
+        // The parser has already validated the fault's name.
+        let Some(mut fault) = catalog::find(&act.fault) else { return };
+        let from_ms = self.now_ms();
+        let begun = fault.inject(&mut self.stage).await;
+        let (targets, injection, why) = match begun {
+            Ok(InjectOutcome::Injected(targets)) => {
+                (targets, Injection::Indeterminate, String::new())
+            }
+            Ok(InjectOutcome::Skipped(why)) => (Vec::new(), Injection::Skipped, why),
+            Err(error) => (Vec::new(), Injection::Indeterminate, error.to_string()),
+        };
+        let skipped = injection == Injection::Skipped;
+        let (fault_name, until_ms) = (act.fault.clone(), None);
+        let record = FaultRecord { fault: fault_name, targets, from_ms, until_ms, injection, why };
+        self.records.push(record);
+        if !skipped {
+            let record = self.records.len() - 1;
+            self.open.push(Open { fault, until: act.until, record });
+        }
+    }
+
+    async fn heal(&mut self, Open { mut fault, record, .. }: Open) {
+        let healed = fault.heal(&mut self.stage).await;
+        let until_ms = self.now_ms();
+        let Some(record) = self.records.get_mut(record) else { return };
+        record.until_ms = Some(until_ms);
+        let why = match healed {
+            Ok(EffectCheck::Yes) => String::new(),
+            Ok(EffectCheck::No(sought)) => format!("did not observe {sought}"),
+            Err(error) => error.to_string(),
+        };
+        if record.why.is_empty() && why.is_empty() {
+            record.injection = Injection::Injected;
+        } else if record.why.is_empty() {
+            record.why = why;
+        } else if !why.is_empty() {
+            record.why = format!("{}; {why}", record.why);
+        }
+    }
+
+    /// Removes all network rules, restarts stopped replicas, and waits until all are ready.
+    async fn recover(&mut self) -> Result<(), ChaosError> {
+        if let Some(links) = self.stage.group.links() {
+            links.clear();
+        }
+        let deadline = self.host.clock.now() + BACK_LIMIT;
+        let all: Vec<_> = self.stage.indices().collect();
+        loop {
+            self.stage.revive(&all)?;
+            let back = self.stage.group.wait_all_ready(Duration::from_secs(20)).await;
+            if back.is_ok() || self.host.clock.now() >= deadline {
+                return back;
+            }
+        }
+    }
+}
+
+impl ScenarioRun {
+    async fn judge(
+        &mut self,
+        run: &mut Run,
+        back: Result<(), ChaosError>,
+        stopped: StoppedLoad,
+        scenario: &Scenario,
+    ) -> Result<(), ChaosError> {
+        self.violations.append(&mut run.stage.violations);
+        if let Err(error) = back {
+            // A group that fails to recover is a violation, not a harness error.
+            self.violations.push(format!("the group did not recover: {error}"));
+            return Ok(());
+        }
+        let judged = stopped.judge(&run.host, &run.stage.group).await?;
+        let CheckResults { invariants, violations } = judged;
+        self.violations.extend(violations);
+        self.violations.extend(invariants::unmet(&invariants));
+        for wanted in &scenario.invariants {
+            if !invariants.iter().any(|record| record.invariant == *wanted) {
+                let what = "this workload produces no evidence for it; remove it from `invariants`";
+                self.violations.push(format!("{wanted}: unknown: {what}"));
+            }
+        }
+        self.invariants = invariants;
+        Ok(())
+    }
+
+    /// Adds a violation if faults were attempted but none had an observed effect, since such a run
+    /// proves nothing.
+    fn require_an_injected_fault(&mut self) {
+        let count = |kind| self.faults.iter().filter(|fault| fault.injection == kind).count();
+        let (injected, tried) = (count(Injection::Injected), count(Injection::Indeterminate));
+        if injected == 0 && tried > 0 {
+            let why: Vec<_> =
+                self.faults.iter().map(|one| format!("{}: {}", one.fault, one.why)).collect();
+            let what = format!("none of {tried} faults had an observed effect: {}", why.join("; "));
+            self.violations.push(what);
+        }
+    }
+
+    /// Returns the numbers of injected, skipped and indeterminate faults.
+    pub fn injections(&self) -> [usize; 3] {
+        [Injection::Injected, Injection::Skipped, Injection::Indeterminate]
+            .map(|kind| self.faults.iter().filter(|fault| fault.injection == kind).count())
+    }
+
+    /// Returns whether the run found no violations.
+    pub fn is_well(&self) -> bool {
+        self.violations.is_empty()
+    }
+
+    /// Returns the number of invariants that held.
+    pub fn held(&self) -> usize {
+        self.invariants.iter().filter(|record| record.verdict == Verdict::Held).count()
+    }
+
+    /// Converts the results to a run record for the report.
+    pub(crate) fn record(&self, command: String, build: &Build) -> RunRecord {
+        RunRecord {
+            run: "scenario".to_owned(),
+            name: self.name.clone(),
+            command,
+            started_unix_ms: self.started_unix_ms,
+            took_ms: self.took_ms,
+            faults: self.faults.clone(),
+            invariants: self.invariants.clone(),
+            load: self.load.clone(),
+            ..build.record()
+        }
+    }
+}

@@ -1,0 +1,140 @@
+use std::time::Duration;
+
+use async_trait::async_trait;
+use navarch_fake_cloud::faults::{FaultKind, Operation};
+use navarch_host::Clock;
+use navarch_provider::{InstanceType, Machine, Order, Provider, ProviderError, Termination};
+
+use super::model::{CloudModel, Requester};
+
+/// Timeout for a request to an unreachable cloud, matching the HTTP provider.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// One replica's client for the simulated cloud.
+pub(in crate::sim) struct CloudClient {
+    pub(in crate::sim) market: CloudModel,
+    /// The replica's index and name.
+    pub(in crate::sim) replica: (usize, String),
+    pub(in crate::sim) clock: Clock,
+}
+
+/// The faults drawn for one request.
+struct RequestFaults {
+    faults: Vec<(FaultKind, u64)>,
+    operation: Operation,
+}
+
+impl RequestFaults {
+    fn get(&self, kind: FaultKind) -> Option<u64> {
+        self.faults.iter().find(|(met, _)| *met == kind).map(|(_, ms)| *ms)
+    }
+
+    /// Returns the error for a request without a response. As in the HTTP provider, writes are
+    /// ambiguous and reads are just unanswered.
+    fn unanswered(&self, why: &str) -> ProviderError {
+        match self.operation {
+            Operation::Order | Operation::Terminate => ProviderError::Ambiguous(why.to_owned()),
+            Operation::List | Operation::Get | Operation::Types => {
+                ProviderError::Unanswered(why.to_owned())
+            }
+        }
+    }
+
+    fn has(&self, kind: FaultKind) -> bool {
+        self.get(kind).is_some()
+    }
+}
+
+impl CloudClient {
+    /// Simulates sending a request: applies latency and the faults that occur before any effect.
+    async fn send(&self, operation: Operation) -> Result<RequestFaults, ProviderError> {
+        if !self.market.reaches(self.replica.0) {
+            self.clock.sleep(REQUEST_TIMEOUT).await;
+            return Err(ProviderError::Unreachable("no route to the cloud".to_owned()));
+        }
+        if self.market.refuses() {
+            return Err(ProviderError::Unauthorized("401 the key has expired".to_owned()));
+        }
+        self.market.note(format_args!("{} requests {operation:?}", self.replica.1));
+        let (met, takes) = self.market.draw_faults(|kind| kind.applies_to(operation));
+        let met = RequestFaults { faults: met, operation };
+        let slow = Duration::from_millis(met.get(FaultKind::Slow).unwrap_or(0));
+        self.clock.sleep(takes + slow).await;
+        if let Some(ms) = met.get(FaultKind::RateLimited) {
+            let retry_after = Duration::from_millis(ms);
+            return Err(ProviderError::RateLimited { message: "fault".to_owned(), retry_after });
+        }
+        if met.has(FaultKind::ErrorBefore) {
+            return Err(met.unanswered("500 internal error"));
+        }
+        Ok(met)
+    }
+
+    /// Simulates the response, which may be lost even though the request took effect.
+    async fn respond<T>(&self, met: &RequestFaults, answer: T) -> Result<T, ProviderError> {
+        if met.has(FaultKind::ErrorAfter) {
+            return Err(met.unanswered("500 internal error"));
+        }
+        let lost = met.get(FaultKind::SuccessThenTimeout);
+        if let Some(ms) = lost {
+            self.clock.sleep(Duration::from_millis(ms)).await;
+        }
+        if lost.is_some() || !self.market.reaches(self.replica.0) {
+            return Err(met.unanswered("the connection was closed without an answer"));
+        }
+        Ok(answer)
+    }
+
+    fn requester(&self, session: u64) -> Requester<'_> {
+        Requester { replica: &self.replica.1, session }
+    }
+}
+
+#[async_trait]
+impl Provider for CloudClient {
+    async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
+        let met = self.send(Operation::Order).await?;
+        if met.has(FaultKind::NoCapacity) && !self.market.has_launched(&order.instance_id) {
+            return Err(ProviderError::Capacity("fault: no capacity".to_owned()));
+        }
+        if let Some(ms) = met.get(FaultKind::DelayedCommit) {
+            self.market.order_later(&order.instance_id, &order.request_body, ms);
+            return Err(met.unanswered("500 internal error"));
+        }
+        let machine =
+            self.market.order(self.requester(session), &order.instance_id, &order.request_body)?;
+        self.respond(&met, machine).await
+    }
+
+    async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
+        let met = self.send(Operation::Get).await?;
+        if met.has(FaultKind::Spurious404) {
+            return Ok(None);
+        }
+        self.respond(&met, self.market.get(provider_ref)).await
+    }
+
+    async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
+        let met = self.send(Operation::List).await?;
+        let ago_ms = met.get(FaultKind::StaleList).unwrap_or(0);
+        self.respond(&met, self.market.list(label, ago_ms)).await
+    }
+
+    async fn terminate(
+        &self,
+        provider_ref: &str,
+        session: u64,
+    ) -> Result<Termination, ProviderError> {
+        let met = self.send(Operation::Terminate).await?;
+        if met.has(FaultKind::Spurious404) {
+            return Ok(Termination::NeverExisted);
+        }
+        let ended = self.market.terminate(self.requester(session), provider_ref);
+        self.respond(&met, ended).await
+    }
+
+    async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
+        let met = self.send(Operation::Types).await?;
+        self.respond(&met, self.market.types()).await
+    }
+}

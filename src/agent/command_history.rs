@@ -1,0 +1,201 @@
+use std::{
+    collections::VecDeque,
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::AgentError;
+
+/// Maximum size of the command history. The group stores and delivers at most 100 commands per
+/// node.
+const MAX_ENTRIES: usize = 128;
+/// Maximum size in bytes of a command's output and of its error text. It matches the group's limit.
+pub(super) const MAX_TEXT: usize = 64 << 10;
+
+/// The result of a node command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Outcome {
+    pub(super) succeeded: bool,
+    pub(super) output: String,
+    pub(super) error: String,
+}
+
+impl Outcome {
+    pub(super) fn succeeded(output: impl Into<String>) -> Self {
+        Self { succeeded: true, output: output.into(), error: String::new() }
+    }
+
+    pub(super) fn failed(error: impl Into<String>) -> Self {
+        Self { succeeded: false, output: String::new(), error: truncate(error.into()) }
+    }
+}
+
+/// Truncates `text` to at most [`MAX_TEXT`] bytes, at a character boundary.
+pub(super) fn truncate(mut text: String) -> String {
+    text.truncate(text.floor_char_boundary(MAX_TEXT));
+    text
+}
+
+/// The execution status of a delivered command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum CommandStatus {
+    /// The command is not in the history.
+    New,
+    /// The command was started before the agent restarted, and its progress is unknown.
+    Interrupted,
+    /// The command finished with this outcome.
+    Done(Outcome),
+}
+
+/// The commands that this node has started. The history ensures that a redelivered command is
+/// executed only once.
+#[derive(Debug)]
+pub(super) struct CommandHistory {
+    path: Option<PathBuf>,
+    entries: VecDeque<Entry>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Entry {
+    command_id: String,
+    /// `None` until the command finishes.
+    outcome: Option<Outcome>,
+    /// When the command was first started, by this machine's clock. Agents of earlier releases do
+    /// not record this field.
+    #[serde(default)]
+    begun_ms: Option<u64>,
+}
+
+impl CommandHistory {
+    /// Opens the history in `directory`, which must exist. Without a directory, the history is kept
+    /// in memory only.
+    pub(super) fn open(directory: Option<&Path>) -> Result<Self, AgentError> {
+        let Some(directory) = directory else {
+            return Ok(Self { path: None, entries: VecDeque::new() });
+        };
+        let path = directory.join("commands.json");
+        let unusable = |source| AgentError::StateDir { path: path.clone(), source };
+        let entries = match fs::read(&path) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| AgentError::State {
+                path: path.clone(),
+                problem: error.to_string(),
+            })?,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => VecDeque::new(),
+            Err(error) => return Err(unusable(error)),
+        };
+        Ok(Self { path: Some(path), entries })
+    }
+
+    pub(super) fn status(&self, command_id: &str) -> CommandStatus {
+        match self.entries.iter().find(|entry| entry.command_id == command_id) {
+            None => CommandStatus::New,
+            Some(Entry { outcome: None, .. }) => CommandStatus::Interrupted,
+            Some(Entry { outcome: Some(outcome), .. }) => CommandStatus::Done(outcome.clone()),
+        }
+    }
+
+    /// Records that a command is starting, and returns the time since it was first started. The
+    /// command must not run unless this call succeeds.
+    pub(super) fn begin(&mut self, command_id: &str, now_ms: u64) -> io::Result<Duration> {
+        if let Some(entry) = self.entries.iter().find(|entry| entry.command_id == command_id) {
+            let elapsed_ms = entry.begun_ms.map_or(0, |begun_ms| now_ms.saturating_sub(begun_ms));
+            return Ok(Duration::from_millis(elapsed_ms));
+        }
+        let command_id = command_id.to_owned();
+        self.entries.push_back(Entry { command_id, outcome: None, begun_ms: Some(now_ms) });
+        while self.entries.len() > MAX_ENTRIES {
+            self.entries.pop_front();
+        }
+        let saved = self.save();
+        if saved.is_err() {
+            self.entries.pop_back();
+        }
+        saved.map(|()| Duration::ZERO)
+    }
+
+    /// Records a command's outcome. The in-memory history is updated even if the file cannot be
+    /// written.
+    pub(super) fn finish(&mut self, command_id: &str, outcome: &Outcome) -> io::Result<()> {
+        for entry in self.entries.iter_mut().filter(|entry| entry.command_id == command_id) {
+            entry.outcome = Some(outcome.clone());
+        }
+        self.save()
+    }
+
+    /// Atomically replaces the history file, so that a crash leaves either the old or the new
+    /// version.
+    fn save(&self) -> io::Result<()> {
+        let Some(path) = &self.path else {
+            return Ok(());
+        };
+        let new = path.with_extension("json.new");
+        let mut file = File::create(&new)?;
+        file.write_all(&serde_json::to_vec(&self.entries)?)?;
+        file.sync_all()?;
+        fs::rename(&new, path)?;
+        match path.parent() {
+            Some(directory) => File::open(directory)?.sync_all(),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn command_history_survives_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut history = CommandHistory::open(Some(directory.path())).unwrap();
+        assert_eq!(history.status("a"), CommandStatus::New);
+        history.begin("a", 0).unwrap();
+        history.begin("b", 0).unwrap();
+        let outcome = Outcome::succeeded("done");
+        history.finish("a", &outcome).unwrap();
+        let history = CommandHistory::open(Some(directory.path())).unwrap();
+        assert_eq!(history.status("a"), CommandStatus::Done(outcome));
+        assert_eq!(history.status("b"), CommandStatus::Interrupted);
+        assert_eq!(history.status("c"), CommandStatus::New);
+    }
+
+    #[test]
+    fn interrupted_command_keeps_its_start_time() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || CommandHistory::open(Some(directory.path())).unwrap();
+        assert_eq!(open().begin("a", 1_000).unwrap(), Duration::ZERO);
+        assert_eq!(open().begin("a", 61_000).unwrap(), Duration::from_secs(60));
+        let earlier_release = r#"[{"command_id":"a","outcome":null}]"#;
+        fs::write(directory.path().join("commands.json"), earlier_release).unwrap();
+        assert_eq!(open().begin("a", 61_000).unwrap(), Duration::ZERO);
+    }
+
+    #[test]
+    fn full_history_evicts_oldest_command() {
+        let mut history = CommandHistory::open(None).unwrap();
+        for number in 0..=MAX_ENTRIES {
+            history.begin(&number.to_string(), 0).unwrap();
+        }
+        assert_eq!(history.status("0"), CommandStatus::New);
+        assert_eq!(history.status("1"), CommandStatus::Interrupted);
+    }
+
+    /// Ignoring a corrupt history would let commands run twice.
+    #[test]
+    fn corrupt_history_file_fails_with_its_path() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(directory.path().join("commands.json"), "{").unwrap();
+        let error = CommandHistory::open(Some(directory.path())).unwrap_err();
+        assert!(error.to_string().contains("commands.json"), "{error}");
+    }
+
+    #[test]
+    fn truncation_respects_character_boundaries() {
+        let text = truncate(format!("x{}", "ä".repeat(MAX_TEXT)));
+        assert_eq!(text.len(), MAX_TEXT - 1);
+    }
+}

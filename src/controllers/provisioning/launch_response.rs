@@ -1,0 +1,133 @@
+//! Converts a provider's response to a launch request into proposals.
+
+use std::sync::Arc;
+
+use navarch_fleet::{FleetState, Instance, InstanceState};
+use navarch_proto::fleet::{FailInstance, FailureKind, RecordBoot, RecordPurchase, proposal::Kind};
+use navarch_provider::{Machine, MachineState, ProviderError};
+
+/// Returns the proposals that record `machine` as the result of the instance's launch request. If
+/// the machine is already terminating or terminated, the instance is also failed.
+pub(crate) fn record_launch(
+    fleet: &FleetState,
+    instance: &Instance,
+    machine: Machine,
+) -> Vec<Kind> {
+    let mut steps = Vec::new();
+    if instance.state == InstanceState::Provisioning
+        && let Some(holder) = holder(fleet, instance, &machine.id)
+    {
+        let (id, other) = (&machine.id, &holder.id);
+        if machine.idempotency_key != instance.id.as_str() {
+            // Without a matching idempotency key, the provider may have returned the same machine
+            // for two requests.
+            let reason =
+                format!("the provider returned {id}, which is the machine of instance {other}");
+            return vec![fail(instance, FailureKind::Invalid, reason)];
+        }
+        // Machine IDs are unique at any one time, so the other instance's machine must be gone.
+        let reason = format!("the provider reused machine ID {id} for a new machine");
+        steps.push(fail(holder, FailureKind::Vanished, reason));
+    }
+    let reason = format!("the provider's machine {} is {}", machine.id, machine.state);
+    let state = machine.state;
+    let purchase = Kind::RecordPurchase(RecordPurchase {
+        instance_id: instance.id.as_str().to_owned(),
+        provider_ref: machine.id,
+        region: machine.region,
+        zone: machine.zone,
+        price_per_hour: known_price(machine.price_per_hour),
+        gpu_count: if fleet.level() > 0 { machine.gpu_count } else { 0 },
+        created_ms: machine.created_at_ms.filter(|_| fleet.level() > 0).unwrap_or_default(),
+    });
+    let next = match state {
+        MachineState::Provisioning => None,
+        MachineState::Running => record_boot(fleet, instance),
+        // The machine never became ready, and may be billed until it is gone.
+        MachineState::Terminating => Some(fail(instance, FailureKind::Stale, reason)),
+        MachineState::Terminated => Some(fail(instance, FailureKind::Vanished, reason)),
+    };
+    steps.push(purchase);
+    steps.extend(next);
+    steps
+}
+
+/// Returns the proposal that records that an instance's machine is running. Below feature level 2,
+/// only the leader keeps this in memory.
+pub(super) fn record_boot(fleet: &FleetState, instance: &Instance) -> Option<Kind> {
+    let instance_id = instance.id.to_string();
+    (fleet.level() >= 2).then_some(Kind::RecordBoot(RecordBoot { instance_id }))
+}
+
+/// Returns another running or registering instance whose machine has the ID `id`, if any.
+fn holder<'a>(fleet: &'a FleetState, instance: &Instance, id: &str) -> Option<&'a Arc<Instance>> {
+    let holder = fleet.instance_by_ref(instance.provider.as_str(), id)?;
+    let is_kept =
+        matches!(holder.state, InstanceState::PendingRegistration | InstanceState::Running);
+    (holder.id != instance.id && is_kept).then_some(holder)
+}
+
+/// Maps a negative or non-finite price to 0, meaning unknown. Otherwise the launch could not be
+/// recorded, although its machine is billed.
+fn known_price(price_per_hour: f64) -> f64 {
+    if price_per_hour.is_finite() { price_per_hour.max(0.0) } else { 0.0 }
+}
+
+/// Builds a proposal that fails `instance` regardless of its revision, because the provider's
+/// response is final.
+pub(super) fn fail(instance: &Instance, kind: FailureKind, reason: String) -> Kind {
+    Kind::FailInstance(FailInstance {
+        instance_id: instance.id.as_str().to_owned(),
+        kind: kind.into(),
+        reason,
+        ..FailInstance::default()
+    })
+}
+
+/// Maps a launch error to a failure kind. Feature level 0 lacks `Refused`, so `Invalid` is used
+/// there.
+pub(super) fn failure_kind(error: &ProviderError, level: u32) -> FailureKind {
+    match error {
+        ProviderError::Capacity(_) => FailureKind::Capacity,
+        ProviderError::Quota(_) => FailureKind::Quota,
+        ProviderError::Invalid(_) => FailureKind::Invalid,
+        ProviderError::Unauthorized(_) | ProviderError::Unreachable(_) if level > 0 => {
+            FailureKind::Refused
+        }
+        ProviderError::Unauthorized(_) | ProviderError::Unreachable(_) => FailureKind::Invalid,
+        ProviderError::RateLimited { .. }
+        | ProviderError::Unanswered(_)
+        | ProviderError::Ambiguous(_) => FailureKind::Unspecified,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{TestFleet, machine, pool};
+
+    #[test]
+    fn invalid_price_is_recorded_as_unknown() {
+        let table = [(2.5, 2.5), (0.0, 0.0), (-1.0, 0.0), (f64::NAN, 0.0), (f64::INFINITY, 0.0)];
+        for (reported, known) in table {
+            assert!((known_price(reported) - known).abs() < f64::EPSILON, "{reported}");
+        }
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn duplicate_machine_id_fails_one_of_the_two_instances() {
+        for (key, expected) in
+            [("", ["running", "failed"]), ("i2", ["failed", "pending_registration"])]
+        {
+            let world = TestFleet::new(vec![pool("a", 0, 5)]);
+            world.running("i1", "a");
+            world.order("i2", "a");
+            let mut machine = machine("m-i1", MachineState::Running);
+            machine.idempotency_key = key.to_owned();
+            for step in record_launch(&world.fleet(), &world.instance("i2"), machine) {
+                world.accept(step);
+            }
+            assert_eq!(["i1", "i2"].map(|id| world.instance(id).state.to_string()), expected);
+        }
+    }
+}

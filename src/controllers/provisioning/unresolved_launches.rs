@@ -1,0 +1,78 @@
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use navarch_fleet::{FleetState, Instance, InstanceId, LogTime};
+
+/// Launch requests that may or may not have launched a machine. Shared by the provisioner, which
+/// sends them, and the orphan sweep, which resolves them by listing. Discarded when the leader
+/// session closes.
+#[derive(Clone, Default)]
+pub(crate) struct UnresolvedLaunches(Arc<Mutex<LaunchSets>>);
+
+#[derive(Default)]
+struct LaunchSets {
+    since: BTreeMap<InstanceId, LogTime>,
+    /// Requests that the provider currently rejects, although an earlier attempt may have launched
+    /// a machine.
+    refused: BTreeSet<InstanceId>,
+    /// Requests that are not sent again, because their pool no longer needs them.
+    unneeded: BTreeSet<InstanceId>,
+}
+
+impl UnresolvedLaunches {
+    /// Records that a launch request was sent and its outcome is unknown or not yet committed.
+    pub(crate) fn note(&self, id: &InstanceId, now: LogTime) {
+        self.lock().since.entry(id.clone()).or_insert(now);
+    }
+
+    /// Returns since when a launch request's outcome has been unknown, or `None` if no finished
+    /// attempt can have launched a machine. A request from an earlier session counts as unknown
+    /// since this session opened.
+    pub(crate) fn since(&self, fleet: &FleetState, instance: &Instance) -> Option<LogTime> {
+        let opened_at = fleet.session().opened_at;
+        if instance.created_at <= opened_at {
+            return Some(opened_at);
+        }
+        self.lock().since.get(&instance.id).copied()
+    }
+
+    /// Records whether the last attempt of a launch request was rejected as unauthorized or could
+    /// not reach the provider.
+    pub(crate) fn set_refused(&self, id: &InstanceId, is_refused: bool) {
+        let mut sets = self.lock();
+        if is_refused {
+            sets.refused.insert(id.clone());
+        } else {
+            sets.refused.remove(id);
+        }
+    }
+
+    /// See [`set_refused`](Self::set_refused).
+    pub(crate) fn is_refused(&self, id: &InstanceId) -> bool {
+        self.lock().refused.contains(id)
+    }
+
+    /// Replaces the set of launch requests that only a listing can resolve, because resending them
+    /// could launch an unneeded machine.
+    pub(crate) fn set_unneeded(&self, ids: BTreeSet<InstanceId>) {
+        self.lock().unneeded = ids;
+    }
+
+    /// See [`set_unneeded`](Self::set_unneeded).
+    pub(crate) fn is_unneeded(&self, id: &InstanceId) -> bool {
+        self.lock().unneeded.contains(id)
+    }
+
+    /// Drops every launch request for which `is_open` returns false.
+    pub(crate) fn retain(&self, is_open: impl Fn(&InstanceId) -> bool) {
+        let mut sets = self.lock();
+        sets.since.retain(|id, _| is_open(id));
+        sets.refused.retain(is_open);
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, LaunchSets> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,268 @@
+use std::time::Duration;
+
+use navarch_client::{Answer, CallError, CallOptions, Rpc, rpc};
+use navarch_proto::api;
+use navarch_provider::{Machine, labels};
+use tonic::Code;
+
+use super::{command_executor::CommandExecutor, readings, shared::Shared};
+
+/// Timeout for calls other than command polls.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Timeout for a command poll. The control plane responds after at most 30 s.
+const POLL_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// Shorter poll timeout, used while agents are queuing for poll slots.
+const CROWDED_POLL_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum delay before an agent registers again.
+const MAX_REGISTRATION_DELAY: Duration = Duration::from_secs(900);
+
+/// Minimum and maximum backoff after a failed call.
+const SHORTEST_PAUSE: Duration = Duration::from_millis(500);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+/// Signals that the control plane does not know the node. Holds the requested delay before
+/// registering again, if any.
+struct NotRegistered(Option<Duration>);
+
+/// Runs one agent until the future is dropped.
+pub(super) async fn live(shared: &Shared, machine: &Machine) {
+    let Some((join_client, node_client, hash)) = shared.credentials.of(&machine.id, &shared.client)
+    else {
+        return live_with((shared, shared), machine, &[]).await;
+    };
+    let joining = Shared { client: join_client, ..shared.clone() };
+    let authenticated = Shared { client: node_client, ..shared.clone() };
+    live_with((&joining, &authenticated), machine, &hash).await;
+}
+
+/// Runs one agent, using `joining` for its first registration and `shared` for all other calls.
+async fn live_with((joining, shared): (&Shared, &Shared), machine: &Machine, secret: &[u8]) {
+    let mut executor = CommandExecutor::default();
+    let boot = rand::random();
+    loop {
+        let config = register((joining, shared), machine, (boot, secret)).await;
+        // All three loops stop as soon as one of them finds that the node is not registered.
+        let NotRegistered(after) = tokio::select! {
+            not_registered = send_heartbeats(shared, machine, interval(config.heartbeat_interval_seconds)) => not_registered,
+            not_registered = report(shared, machine, &config) => not_registered,
+            not_registered = process(shared, machine, &mut executor) => not_registered,
+        };
+        tracing::debug!(
+            node = machine.id,
+            ?after,
+            "node is no longer registered; registering again"
+        );
+        let after = match after {
+            Some(after) => after,
+            None => registration_delay(shared, machine).await,
+        };
+        shared.clock.sleep(after.min(MAX_REGISTRATION_DELAY)).await;
+    }
+}
+
+/// Sends a heartbeat to get the delay that the control plane assigns to an unregistered node before
+/// it may register.
+async fn registration_delay(shared: &Shared, machine: &Machine) -> Duration {
+    let request = readings::heartbeat(machine, 0, 0.0);
+    let error = call::<rpc::Heartbeat>(shared, request).await.err();
+    error.and_then(|error| error.retry_after()).unwrap_or_default()
+}
+
+async fn register(
+    (joining, authenticated): (&Shared, &Shared),
+    machine: &Machine,
+    (boot, secret): (u64, &[u8]),
+) -> api::NodeConfig {
+    let mut backoff = Backoff::default();
+    let mut shared = authenticated;
+    loop {
+        let request = readings::registration(machine, (&shared.options.provider, boot));
+        let request = api::RegisterNodeRequest { secret_hash: secret.to_vec(), ..request };
+        match call::<rpc::RegisterNode>(shared, request).await {
+            // The group does not know the node's secret, so the agent falls back to its join token.
+            Err(error)
+                if error.code() == Code::Unauthenticated && !std::ptr::eq(shared, joining) =>
+            {
+                shared = joining;
+                continue;
+            }
+            Ok(answer) if answer.message.success => {
+                return answer.message.config.unwrap_or_default();
+            }
+            Ok(answer) => {
+                tracing::debug!(
+                    node = machine.id,
+                    reason = answer.message.message,
+                    "registration was rejected"
+                );
+            }
+            Err(error) => tracing::debug!(node = machine.id, %error, "cannot register"),
+        }
+        backoff.wait(shared).await;
+    }
+}
+
+/// Sends heartbeats at the interval that the control plane last returned. A failed heartbeat is not
+/// retried.
+async fn send_heartbeats(
+    shared: &Shared,
+    machine: &Machine,
+    mut interval: Duration,
+) -> NotRegistered {
+    let pool = machine.labels.get(labels::POOL).map_or("", String::as_str);
+    for number in 0_u64.. {
+        let sent_ms = shared.clock.wall_ms();
+        let busy = shared.options.loads.of(pool, sent_ms);
+        let request = readings::heartbeat(machine, number, busy);
+        match call::<rpc::Heartbeat>(shared, request).await {
+            Ok(answer) => {
+                let times = (sent_ms, shared.clock.wall_ms());
+                shared.options.beats.note(&machine.id, interval, times);
+                let next_ms = answer.message.next_interval_ms;
+                if next_ms > 0 {
+                    interval = Duration::from_millis(u64::from(next_ms));
+                }
+            }
+            Err(error) if error.code() == Code::NotFound => {
+                return NotRegistered(error.retry_after());
+            }
+            Err(error) => tracing::debug!(node = machine.id, %error, "heartbeat failed"),
+        }
+        shared.clock.sleep(spread(interval, number)).await;
+    }
+    NotRegistered(None)
+}
+
+/// Sends health reports at the configured interval, and immediately when the node's faults change.
+async fn report(shared: &Shared, machine: &Machine, config: &api::NodeConfig) -> NotRegistered {
+    let period = interval(config.health_check_interval_seconds);
+    let ailments = &shared.options.ailments;
+    for number in 0_u64.. {
+        let mut fault = ailments.of(&machine.id);
+        let checks = &config.enabled_health_checks;
+        let request = readings::health_report(&machine.id, checks, &fault);
+        match call::<rpc::ReportHealth>(shared, request).await {
+            Ok(_) => {
+                if let Some(xid) = fault.xid.take() {
+                    ailments.mark_reported(&machine.id, xid);
+                }
+            }
+            Err(error) if error.code() == Code::NotFound => {
+                return NotRegistered(error.retry_after());
+            }
+            Err(error) => tracing::debug!(node = machine.id, %error, "a report failed"),
+        }
+        tokio::select! {
+            () = shared.clock.sleep(spread(period, number)) => {}
+            () = ailments.wait_for_change(&machine.id, &fault) => {}
+        }
+    }
+    NotRegistered(None)
+}
+
+/// Adds jitter so that agents that booted together do not call together. The first delay is a
+/// random fraction of the period, and later delays are within 5% of it.
+fn spread(period: Duration, number: u64) -> Duration {
+    let share = if number == 0 { 0.0..=1.0 } else { 0.95..=1.05 };
+    period.mul_f64(rand::random_range(share))
+}
+
+async fn process(
+    shared: &Shared,
+    machine: &Machine,
+    executor: &mut CommandExecutor,
+) -> NotRegistered {
+    let mut backoff = Backoff::default();
+    loop {
+        match poll(shared, machine).await {
+            Ok(commands) => {
+                backoff = Backoff::default();
+                for command in commands {
+                    if acknowledge(shared, machine, executor, &command).await.is_err() {
+                        // An unacknowledged command stays queued and is redelivered.
+                        backoff.wait(shared).await;
+                    }
+                }
+            }
+            Err(error) if error.code() == Code::NotFound => {
+                return NotRegistered(error.retry_after());
+            }
+            Err(error) => {
+                tracing::debug!(node = machine.id, %error, "cannot poll");
+                backoff.wait(shared).await;
+            }
+        }
+    }
+}
+
+async fn poll(shared: &Shared, machine: &Machine) -> Result<Vec<api::NodeCommand>, CallError> {
+    // The semaphore is never closed. If it were, polls would only become unlimited.
+    let crowded = shared.polls.available_permits() == 0;
+    let _turn = shared.polls.acquire().await.ok();
+    let timeout = if crowded { CROWDED_POLL_TIMEOUT } else { POLL_TIMEOUT };
+    let request = api::PollCommandsRequest { node_id: machine.id.clone() };
+    let options = CallOptions::within(timeout);
+    let began = shared.clock.now();
+    match shared.client.call::<rpc::PollCommands>(request, &options).await {
+        Ok(answer) => Ok(answer.message.commands),
+        // A long poll that times out means that there are no commands.
+        Err(error)
+            if error.code() == Code::DeadlineExceeded
+                && shared.clock.now().since(began) >= timeout / 2 =>
+        {
+            Ok(Vec::new())
+        }
+        Err(error) => Err(error),
+    }
+}
+
+async fn acknowledge(
+    shared: &Shared,
+    machine: &Machine,
+    executor: &mut CommandExecutor,
+    command: &api::NodeCommand,
+) -> Result<(), CallError> {
+    let kind = command.r#type();
+    let subject = (machine.id.as_str(), command.command_id.as_str());
+    let at_ms = shared.clock.wall_ms();
+    let (request, executed) = executor.process(&machine.id, command);
+    shared.receipts.note(subject, kind.as_str_name(), at_ms, |receipt| {
+        receipt.deliveries += 1;
+        receipt.executions += u32::from(executed);
+    });
+    call::<rpc::AckCommand>(shared, request).await?;
+    shared.receipts.note(subject, kind.as_str_name(), at_ms, |receipt| {
+        receipt.acknowledgements += 1;
+    });
+    Ok(())
+}
+
+async fn call<R: Rpc>(
+    shared: &Shared,
+    request: R::Request,
+) -> Result<Answer<R::Response>, CallError> {
+    let _permit = shared.calls.acquire().await.ok();
+    shared.client.call::<R>(request, &CallOptions::within(CALL_TIMEOUT)).await
+}
+
+/// Converts an interval from the control plane to a duration of at least one second.
+fn interval(seconds: i32) -> Duration {
+    Duration::from_secs(u64::try_from(seconds.max(1)).unwrap_or(1))
+}
+
+/// Exponential backoff with jitter.
+#[derive(Default)]
+struct Backoff {
+    failures: u32,
+}
+
+impl Backoff {
+    async fn wait(&mut self, shared: &Shared) {
+        let longest = SHORTEST_PAUSE.saturating_mul(1 << self.failures.min(10)).min(LONGEST_PAUSE);
+        self.failures += 1;
+        shared.clock.sleep(longest.mul_f64(rand::random_range(0.5..=1.0))).await;
+    }
+}

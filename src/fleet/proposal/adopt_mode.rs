@@ -1,0 +1,100 @@
+use navarch_proto::fleet::proposal::Kind;
+
+use crate::{outcome::Refusal, state::FleetState};
+
+/// Rejects launches, terminations and failures in adopt mode or in a superseded group. The match on
+/// kinds is exhaustive, so every new kind needs a decision.
+pub(super) fn check(kind: &Kind, state: &FleetState) -> Result<(), Refusal> {
+    if let (RequiredMode::Normal, Some(reason)) = (required_mode(kind), state.superseded()) {
+        return Err(Refusal::precondition(reason));
+    }
+    match (required_mode(kind), state.adoption.is_some()) {
+        (RequiredMode::Normal, true) => Err(Refusal::precondition(
+            "the fleet is in adopt mode since it was restored from a snapshot: nothing is bought, given \
+             back, declared lost, replaced or scaled; look, then `navarch snapshot end-adoption`",
+        )),
+        (RequiredMode::Adopt, false) => Err(Refusal::precondition(
+            "the fleet is not in adopt mode; there is nothing to adopt or end",
+        )),
+        (RequiredMode::Normal, false) | (RequiredMode::Adopt, true) | (RequiredMode::Any, _) => {
+            Ok(())
+        }
+    }
+}
+
+/// The mode in which a kind of proposal is allowed.
+enum RequiredMode {
+    /// The proposal launches, terminates, fails or autoscales, so it needs normal operation.
+    Normal,
+    /// The proposal is valid only in adopt mode.
+    Adopt,
+    Any,
+}
+
+#[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
+fn required_mode(kind: &Kind) -> RequiredMode {
+    match kind {
+        Kind::AdoptMachine(adopt) if adopt.by_operator => RequiredMode::Any,
+        Kind::DeclareLost(_)
+        | Kind::RequestInstance(_)
+        | Kind::RecordPurchase(_)
+        | Kind::FailInstance(_)
+        | Kind::TerminateInstance(_)
+        | Kind::RecordTermination(_)
+        | Kind::RecordOrphan(_)
+        // Machines that are not yet known may still be adopted into a retiring pool.
+        | Kind::RemovePool(_)
+        | Kind::RemoveProvider(_)
+        | Kind::ReserveSpare(_)
+        | Kind::ActivateSpare(_)
+        | Kind::SetPoolTarget(_) => RequiredMode::Normal,
+        Kind::EndAdoption(_) | Kind::AdoptMachine(_) => RequiredMode::Adopt,
+        // These include operator actions. A target set in adopt mode takes effect when the mode
+        // ends.
+        Kind::OpenSession(_)
+        | Kind::ApplyFleetSpec(_)
+        | Kind::BeginAdoption(_)
+        | Kind::SetLevel(_)
+        | Kind::StandDown(_)
+        | Kind::RegisterNode(_)
+        | Kind::RecordVerdict(_)
+        | Kind::CordonNode(_)
+        | Kind::UncordonNode(_)
+        | Kind::DrainNode(_)
+        | Kind::FinishDrain(_)
+        | Kind::AcceptDrain(_)
+        | Kind::RefuseDrain(_)
+        | Kind::ForgetNode(_)
+        | Kind::ForgiveGpu(_)
+        | Kind::RecordDigest(_)
+        | Kind::ClearLost(_)
+        | Kind::QueueCommand(_)
+        | Kind::HandOutCommands(_)
+        | Kind::MarkDelivered(_)
+        | Kind::AcknowledgeCommand(_)
+        | Kind::ExpireCommands(_)
+        | Kind::DropExpired(_)
+        | Kind::KeepInstance(_)
+        | Kind::RecordPoolMetrics(_)
+        | Kind::ScalePool(_)
+        | Kind::PausePool(_)
+        | Kind::RetryPool(_)
+        | Kind::CreateToken(_)
+        | Kind::RotateToken(_)
+        | Kind::RevokeToken(_)
+        | Kind::RecordAdministration(_)
+        | Kind::ForgetNodeSecret(_)
+        | Kind::RenewNodeSecret(_)
+        | Kind::HoldPool(_)
+        | Kind::HoldReplacement(_)
+        | Kind::RecordBreaker(_)
+        | Kind::OverrideBreaker(_)
+        | Kind::ClearRuleVerdicts(_)
+        | Kind::RecordObserved(_)
+        | Kind::RecordAlert(_)
+        | Kind::RecordSchedulerNodes(_)
+        | Kind::HoldScaleDown(_)
+        | Kind::RecordBoot(_)
+        | Kind::RecordBackup(_) => RequiredMode::Any,
+    }
+}

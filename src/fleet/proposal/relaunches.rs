@@ -1,0 +1,81 @@
+//! The hourly limit on relaunches, which are launches that replace lost machines instead of growing
+//! the pool. Does not apply at level 0.
+
+use std::sync::Arc;
+
+use crate::{
+    launches::repurchases_per_hour,
+    model::{Instance, Pool},
+    outcome::Refusal,
+    state::FleetState,
+    time::LogTime,
+};
+
+/// Returns the pool with one more launch counted. It counts as a relaunch if a machine was lost and
+/// the hourly limit allows, and otherwise as growth.
+pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Result<Pool, Refusal> {
+    let choices = pool.choices.saturating_add(1);
+    let mut after = Pool { choices, ..pool.clone() };
+    if state.level() == 0 {
+        return Ok(after);
+    }
+    let limit = state
+        .pool_spec(pool.name.as_str())
+        .map_or(u32::MAX, |spec| repurchases_per_hour(spec, pool));
+    let minimum = state.pool_spec(pool.name.as_str()).map_or(0, |spec| spec.min_nodes);
+    let size = state.instances.counts(pool.name.as_str()).size();
+    let is_used_up = pool.repurchases(now) >= limit as usize && size >= minimum;
+    if pool.grown_to < state.wanted_size(pool) && (size >= pool.grown_to || is_used_up) {
+        after.grown_to += 1;
+        return Ok(after);
+    }
+    if is_used_up {
+        return Err(Refusal::exhausted(format!(
+            "pool {} has bought {limit} machines again within an hour, which is its limit",
+            pool.name
+        )));
+    }
+    let an_hour = pool.repurchases(now);
+    let old = after.repurchased_at.len() - an_hour;
+    after.repurchased_at.drain(..old);
+    after.repurchased_at.push(now);
+    Ok(after)
+}
+
+/// Counts existing instances (adopted, or launched at level 0) as growth, so that replacing them
+/// counts as a relaunch.
+pub(super) fn count_known(state: &mut FleetState, name: &str) {
+    let Some(pool) = state.pools.get(name).filter(|_| state.level() > 0) else { return };
+    let size = state.instances.counts(name).size();
+    let grown_to = pool.grown_to.max(size.min(state.wanted_size(pool)));
+    if grown_to != pool.grown_to {
+        let after = Pool { grown_to, ..(**pool).clone() };
+        state.pools.insert(after.name.clone(), Arc::new(after));
+    }
+}
+
+/// Refunds a failed launch request to the relaunch limit or growth allowance that it used.
+pub(super) fn refund(state: &mut FleetState, order: &Instance) {
+    if state.level() == 0 || order.replaces.is_some() {
+        return;
+    }
+    let Some(pool) = state.pools.get(order.pool.as_str()) else { return };
+    let mut after = (**pool).clone();
+    match after.repurchased_at.iter().position(|at| *at == order.created_at) {
+        Some(index) => drop(after.repurchased_at.remove(index)),
+        None => after.grown_to = after.grown_to.saturating_sub(1),
+    }
+    state.pools.insert(after.name.clone(), Arc::new(after));
+}
+
+/// Lowers `grown_to` after a surplus instance is terminated, so that a later scale-up counts as
+/// growth.
+pub(super) fn shrink(state: &mut FleetState, machine: &Instance) {
+    let Some(pool) = state.pools.get(machine.pool.as_str()) else { return };
+    let size = state.instances.counts(machine.pool.as_str()).size();
+    let grown_to = pool.grown_to.min(state.wanted_size(pool).max(size));
+    if state.level() > 0 && size >= state.wanted_size(pool) && grown_to != pool.grown_to {
+        let after = Pool { grown_to, ..(**pool).clone() };
+        state.pools.insert(after.name.clone(), Arc::new(after));
+    }
+}

@@ -1,0 +1,114 @@
+use navarch_fleet::limits::MAX_FINDINGS;
+use navarch_proto::{
+    api::{HealthEvent, HealthStatus, ReportHealthRequest},
+    fleet::HealthFinding,
+};
+use navarch_reports::dcgm::upgrade_dcgm_event;
+
+use super::{
+    ReportContext, ReportError, Verdict, bounds,
+    deciding_rule::DecidingRule,
+    evaluation::Evaluation,
+    history::History,
+    rule::Rules,
+    verdict::{severity, worse},
+};
+
+/// Evaluates one health report event by event, so that the caller can yield between events.
+pub(super) struct ReportEvaluation<'a> {
+    rules: &'a Rules,
+    report: &'a ReportHealthRequest,
+    past: ReportContext<'a>,
+    history: History<'a>,
+    evaluation: Evaluation,
+    /// Index of the next event in the report.
+    next: usize,
+    /// Events converted from the previous report event that are not evaluated yet.
+    upgraded: std::vec::IntoIter<HealthEvent>,
+}
+
+impl<'a> ReportEvaluation<'a> {
+    /// Starts evaluating a report. Fails if the report exceeds a size limit.
+    pub(super) fn begin(
+        rules: &'a Rules,
+        report: &'a ReportHealthRequest,
+        past: ReportContext<'a>,
+    ) -> Result<Self, ReportError> {
+        bounds::check(report)?;
+        let (history, evaluation) = (History::new(past), Evaluation::default());
+        Ok(Self {
+            rules,
+            report,
+            past,
+            history,
+            evaluation,
+            next: 0,
+            upgraded: Vec::new().into_iter(),
+        })
+    }
+
+    /// Evaluates the next event. Returns `false` if no events remain.
+    pub(super) fn step(&mut self) -> bool {
+        if let Some(event) = self.upgraded.next() {
+            let current = self.history.join_from_dcgm(self.next - 1, &event);
+            self.evaluation.judge(self.rules, &event, (&self.history, current));
+            return true;
+        }
+        let Some(event) = self.report.events.get(self.next) else { return false };
+        match upgrade_dcgm_event(event) {
+            Some(events) => self.upgraded = events.into_iter(),
+            None => {
+                let current = self.history.join(self.next, event);
+                self.evaluation.judge(self.rules, event, (&self.history, current));
+            }
+        }
+        self.next += 1;
+        true
+    }
+
+    /// Combines the check results and the evaluated events into a verdict.
+    pub(super) fn verdict(self) -> Verdict {
+        let Self { rules, report, past, history, evaluation, next: _, upgraded: _ } = self;
+        let check = DecidingRule::of_checks(&report.results);
+        let Evaluation { worst: event, also, failures, shadowed } = evaluation;
+        let checks = check.as_ref().map_or(HealthStatus::Unknown, |check| check.status);
+        let events = event.as_ref().map_or(HealthStatus::Unknown, |event| event.status);
+        let overall = worse(checks, events);
+        let decider = match severity(events) >= severity(checks) {
+            true => event.as_ref(),
+            false => check.as_ref(),
+        };
+        let decider = decider.filter(|_| severity(overall) > severity(HealthStatus::Healthy));
+        let rule = decider.map(|decider| decider.name.clone()).unwrap_or_default();
+        let checked = DecidingRule::unhealthy_checks(&report.results);
+        let history_revision_used = past.history.map_or(0, |history| history.revision);
+        Verdict {
+            overall,
+            checks,
+            events,
+            also: others(&rule, also.into_iter().chain(checked)),
+            rule,
+            reason: decider.map(|decider| decider.reason.clone()).unwrap_or_default(),
+            event: decider.and_then(|decider| decider.event.clone()),
+            policy_result: event.map(|event| event.into_result(&report.events)),
+            failures,
+            shadowed,
+            reported: history.into_fresh(),
+            policy_revision: rules.revision,
+            history_revision: (!rules.queries.is_empty() && !report.events.is_empty())
+                .then_some(history_revision_used),
+        }
+    }
+}
+
+/// Returns one finding per unhealthy rule or check, excluding the one named `decided`.
+fn others(decided: &str, unhealthy: impl Iterator<Item = DecidingRule>) -> Vec<HealthFinding> {
+    let mut others: Vec<HealthFinding> = Vec::new();
+    for decider in unhealthy {
+        let is_known = decider.name == decided || others.iter().any(|one| one.rule == decider.name);
+        if !is_known && others.len() < MAX_FINDINGS {
+            others.push(decider.into_finding());
+        }
+    }
+    others
+}

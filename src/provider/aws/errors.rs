@@ -1,0 +1,147 @@
+use navarch_outbound::Reply;
+use quick_xml::{Reader, events::Event};
+
+use crate::{
+    ProviderError,
+    call_kind::{Kind, is_rejection, quote, rate_limited},
+};
+
+/// The clock skew at which AWS rejects signatures, minus one minute. Source: "Troubleshoot
+/// Signature Version 4", IAM user guide.
+const CLOCK_LIMIT_MS: u64 = 4 * 60_000;
+
+/// EC2 error codes for an instance ID that is unknown or not visible yet.
+pub(super) const UNKNOWN_MACHINE: [&str; 2] =
+    ["InvalidInstanceID.NotFound", "InvalidInstanceID.Malformed"];
+/// EC2 error code for a client token that was used before with different parameters.
+pub(super) const MISMATCH: &str = "IdempotentParameterMismatch";
+/// EC2 error code for a client token whose instance has been terminated.
+pub(super) const ENDED: &str = "IdempotentInstanceTerminated";
+
+/// Converts an EC2 error response to a provider error. Source: "Error codes for the Amazon EC2
+/// API".
+pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {
+    let (code, message) = code_and_message(&reply.body);
+    let mut error_text = quote(format!("{code}: {message}").as_bytes());
+    if code.is_empty() {
+        error_text = format!("{}: {}", reply.status, quote(&reply.body));
+    }
+    match code.as_str() {
+        "InsufficientInstanceCapacity"
+        | "InsufficientHostCapacity"
+        | "InsufficientCapacity"
+        | "InsufficientFreeAddressesInSubnet"
+        | "ReservationCapacityExceeded"
+        | "UnfulfillableCapacity"
+        | "SpotMaxPriceTooLow"
+        | "Unsupported" => ProviderError::Capacity(error_text),
+        "VcpuLimitExceeded"
+        | "InstanceLimitExceeded"
+        | "MaxSpotInstanceCountExceeded"
+        | "VolumeLimitExceeded"
+        | "MaxIOPSLimitExceeded" => ProviderError::Quota(error_text),
+        "RequestLimitExceeded" | "Throttling" | "ThrottlingException" => {
+            rate_limited(error_text, reply)
+        }
+        "AuthFailure"
+        | "UnauthorizedOperation"
+        | "PendingVerification"
+        | "OptInRequired"
+        | "Blocked"
+        | "InvalidClientTokenId"
+        | "SignatureDoesNotMatch"
+        | "IncompleteSignature"
+        | "MissingAuthenticationToken"
+        | "ExpiredToken"
+        | "RequestExpired" => ProviderError::Unauthorized(error_text + &clock_note(reply, now_ms)),
+        _ if kind == Kind::Change && is_rejection(reply.status) && !code.is_empty() => {
+            ProviderError::Invalid(error_text)
+        }
+        _ => kind.unsettled(error_text),
+    }
+}
+
+/// Returns a hint if the local clock is skewed, because skew makes AWS reject valid signatures.
+fn clock_note(reply: &Reply, now_ms: u64) -> String {
+    let Some(theirs) = reply.date_ms.filter(|at| at.abs_diff(now_ms) > CLOCK_LIMIT_MS) else {
+        return String::new();
+    };
+    let word = if theirs > now_ms { "behind" } else { "ahead of" };
+    let minutes = theirs.abs_diff(now_ms) / 60_000;
+    format!(" (this replica's clock is {minutes} min {word} the cloud's: synchronize it)")
+}
+
+/// Extracts the `Code` and `Message` elements at any depth, because signature errors use a
+/// different XML envelope.
+fn code_and_message(body: &[u8]) -> (String, String) {
+    let text = String::from_utf8_lossy(body);
+    let mut reader = Reader::from_str(&text);
+    let (mut code, mut message, mut within) = (String::new(), String::new(), Vec::new());
+    loop {
+        match reader.read_event() {
+            Ok(Event::Start(start)) => within = start.local_name().as_ref().to_vec(),
+            Ok(Event::End(_)) => within.clear(),
+            Ok(Event::Text(text)) => {
+                let text = text.decode().unwrap_or_default();
+                match within.as_slice() {
+                    b"Code" if code.is_empty() => code = text.into_owned(),
+                    b"Message" => message.push_str(&text),
+                    _ => {}
+                }
+            }
+            Ok(Event::Eof) | Err(_) => return (code, message),
+            Ok(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use reqwest::StatusCode;
+
+    use super::*;
+
+    fn error_text(status: u16, code: &str, date_ms: Option<u64>) -> String {
+        let body = format!(
+            "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<Response><Errors><Error><Code>{code}</Code><Message>No &lt;p5&gt; \
+             there</Message></Error></Errors><RequestID>r</RequestID></Response>"
+        );
+        let reply = Reply {
+            status: StatusCode::from_u16(status).unwrap(),
+            retry_after: None,
+            location: None,
+            date_ms,
+            body: body.into_bytes(),
+        };
+        refused(Kind::Change, &reply, 3_600_000).to_string()
+    }
+
+    #[test]
+    fn ec2_error_codes_map_to_provider_errors() {
+        let table = [
+            (500, "InsufficientInstanceCapacity", "no capacity"),
+            (400, "VcpuLimitExceeded", "quota exceeded"),
+            (503, "RequestLimitExceeded", "rate limited"),
+            (403, "UnauthorizedOperation", "refused"),
+            (400, "InvalidAMIID.NotFound", "invalid request"),
+            (500, "InternalError", "unknown whether it took effect"),
+            (503, "Unavailable", "unknown whether it took effect"),
+        ];
+        for (status, code, expected) in table {
+            let error_text = error_text(status, code, None);
+            assert!(
+                error_text.starts_with(expected) && error_text.contains(code),
+                "{code}: {error_text}"
+            );
+        }
+    }
+
+    #[test]
+    fn aws_auth_error_mentions_clock_skew() {
+        assert!(
+            error_text(403, "AuthFailure", Some(3_000_000)).contains("10 min ahead of the cloud's")
+        );
+        assert!(error_text(403, "RequestExpired", Some(7_200_000)).contains("60 min behind"));
+        assert!(!error_text(403, "AuthFailure", Some(3_601_000)).contains("clock"));
+    }
+}

@@ -1,0 +1,72 @@
+use std::sync::Arc;
+
+use navarch_fleet::{EventKind, FleetState};
+use navarch_proto::api::FleetEvent;
+use tokio::sync::Notify;
+
+use super::Controller;
+use crate::ThrottledViews;
+
+/// Maximum number of events examined per poll. A larger backlog wakes every controller.
+const EVENTS_PER_POLL: usize = 1_000;
+
+/// Wakes controllers when events of their subscribed kinds occur. One poll of the event log serves
+/// all controllers.
+#[derive(Default)]
+pub(super) struct EventTriggers {
+    triggers: Vec<Trigger>,
+}
+
+/// One controller's event subscription.
+struct Trigger {
+    /// The controller's actor name. Events from this actor do not wake the controller.
+    actor: String,
+    kinds: &'static [&'static str],
+    wake: Arc<Notify>,
+}
+
+impl EventTriggers {
+    /// Subscribes a controller to its trigger events and returns the handle that wakes it.
+    pub(super) fn subscribe(&mut self, controller: &dyn Controller) -> Arc<Notify> {
+        let wake = Arc::<Notify>::default();
+        self.triggers.push(Trigger {
+            actor: format!("controller:{}", controller.name()),
+            kinds: controller.wakes_on(),
+            wake: Arc::clone(&wake),
+        });
+        wake
+    }
+
+    /// Watches `views` for events after the given index and wakes the subscribed controllers. Runs
+    /// until the replica stops.
+    pub(super) async fn run(self, mut views: ThrottledViews, mut last_index: u64) {
+        let mut fleet = views.newest().fleet;
+        loop {
+            self.poll(&fleet, last_index);
+            last_index = fleet.last_event_index();
+            let Some(view) = views.next().await else { return };
+            fleet = view.fleet;
+        }
+    }
+
+    fn poll(&self, fleet: &FleetState, last_index: u64) {
+        let missed = fleet.last_event_index().saturating_sub(last_index) > EVENTS_PER_POLL as u64;
+        if missed {
+            self.triggers.iter().for_each(|trigger| trigger.wake.notify_one());
+            return;
+        }
+        for event in fleet.events_since(last_index, EVENTS_PER_POLL) {
+            let woken = self.triggers.iter().filter(|trigger| trigger.wakes_on(event));
+            woken.for_each(|trigger| trigger.wake.notify_one());
+        }
+    }
+}
+
+impl Trigger {
+    fn wakes_on(&self, event: &FleetEvent) -> bool {
+        let kind = event.kind.as_str();
+        // Leaving adopt mode wakes every controller, because paused controllers have work pending.
+        let released = kind == EventKind::AdoptionEnded.as_str();
+        released || (self.kinds.contains(&kind) && event.actor != self.actor)
+    }
+}

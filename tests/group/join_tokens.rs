@@ -1,0 +1,98 @@
+//! Tests of join tokens, with which launched machines authenticate.
+
+use std::{fs, path::Path};
+
+use navarch::client::{
+    CallOptions, Client,
+    rpc::{ListInstances, RegisterNode},
+};
+use navarch_chaos::{
+    proc::{CloudApi, FleetFile, Group, GroupOptions},
+    until,
+};
+use navarch_proto::api;
+use tonic::Code;
+
+use crate::group::{
+    LIMIT, Turn, group,
+    nodes::{AGENTS, OPERATORS, agent, client, healthy, report_fatal_xid, variables},
+};
+
+/// Starts a group that launches one machine, whose simulated agent never boots.
+async fn start(turn: &Turn, folder: &Path) -> Group {
+    let sections = format!(
+        "{}
+providers:
+  cloud: {{{}}}
+pools:
+  a: {{provider: cloud, instance_type: small, min_nodes: 1, max_nodes: 1, user_data: agent}}
+",
+        CloudApi::sections(folder).unwrap(),
+        CloudApi::Http.provider()
+    );
+    let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned).to_vec();
+    let options = GroupOptions {
+        environment: variables(&[
+            ("NAVARCH_AUTH_TOKEN", OPERATORS),
+            ("NAVARCH_AGENT_TOKEN", AGENTS),
+        ]),
+        fleet: FleetFile { server, sections },
+        cloud: Some(["--boot-delay", "1h", "--gpu-count", "1"].map(str::to_owned).to_vec()),
+        ..group()
+    };
+    Group::start(&turn.host, options).await.unwrap()
+}
+
+async fn launched(turn: &Turn, operator: &Client) -> api::InstanceInfo {
+    until(&turn.host, "a machine", LIMIT, || async {
+        let request = api::ListInstancesRequest::default();
+        let answer = operator.call::<ListInstances>(request, &CallOptions::default()).await;
+        let instances = answer.map_err(|error| error.to_string())?.message.instances;
+        let known = instances.iter().find(|one| !one.provider_ref.is_empty());
+        known.cloned().ok_or_else(|| format!("{instances:?}"))
+    })
+    .await
+    .unwrap()
+}
+
+/// Registers `node_id` with a secret hash filled with the byte `secret`. Returns the error code, if
+/// any.
+async fn register(client: &Client, node_id: &str, secret: u8) -> Option<Code> {
+    let request = api::RegisterNodeRequest {
+        node_id: node_id.to_owned(),
+        secret_hash: vec![secret; 32],
+        ..api::RegisterNodeRequest::default()
+    };
+    let answer = client.call::<RegisterNode>(request, &CallOptions::default()).await;
+    answer.err().map(|error| error.code())
+}
+
+#[tokio::test]
+async fn join_token_registers_only_its_own_machine_while_disconnected() {
+    let turn = Turn::take().await;
+    let folder = tempfile::tempdir().unwrap();
+    let group = start(&turn, folder.path()).await;
+    let operator = client(&turn, &group, OPERATORS);
+    let machine = launched(&turn, &operator).await;
+    let text = fs::read_to_string(folder.path().join("join.key")).unwrap();
+    let key = *blake3::Hash::from_hex(text.trim()).unwrap().as_bytes();
+    let order = &machine.instance_id;
+    let join_token =
+        |key: &[u8; 32]| format!("nvj_{}_{order}", blake3::keyed_hash(key, order.as_bytes()));
+    let joining = client(&turn, &group, &join_token(&key));
+    let node = machine.provider_ref.as_str();
+
+    let forged = client(&turn, &group, &join_token(&[1; 32]));
+    assert_eq!(register(&forged, node, 1).await, Some(Code::Unauthenticated));
+    assert_eq!(register(&joining, "another", 1).await, Some(Code::PermissionDenied));
+    let shared = client(&turn, &group, AGENTS);
+    assert_eq!(register(&shared, node, 1).await, Some(Code::PermissionDenied));
+    let agent = agent(&group, node, &join_token(&key));
+    healthy(&turn, &operator, &agent, node).await;
+    assert_eq!(report_fatal_xid(&joining, node).await, Some(Code::PermissionDenied));
+    assert_eq!(
+        register(&joining, node, 1).await,
+        Some(Code::AlreadyExists),
+        "registration must fail while the agent is connected"
+    );
+}
