@@ -9,6 +9,7 @@ mod cli_calls;
 mod embedded;
 mod floods;
 mod fuzz_calls;
+mod glossary;
 mod group;
 #[allow(dead_code, reason = "the flood tests use only a part of this client")]
 #[path = "../src/connect/tests/protocols/raw.rs"]
