@@ -1,55 +1,25 @@
-//! Navarch: a control plane for GPU fleets without a single point of failure.
+//! Navarch is a control plane for GPU fleets that has no single point of failure.
 //!
-//! Three or more replicas share a Raft log that holds the node, instance and pool state machine. Every
-//! replica takes every call; what changes state goes one hop to the leader, reads are answered where they
-//! arrive. Only the leader runs the control loops.
+//! Three or more replicas share a Raft log that holds the node, instance and pool state machine.
+//! Every replica accepts every call: it answers reads itself and forwards writes to the leader.
+//! Only the leader runs the control loops.
 //!
-//! ```text
-//!  agent ─► api (Connect | gRPC | gRPC-Web, one port)
-//!           └► dispatcher     follower: one hop to the leader
-//!               └► handler    convert, evaluate health (CEL) ─► proposal
-//!                   └► store      adds time and actor, waits for the outcome
-//!                       └► cluster    replicate, make durable, commit
-//!                           └► fleet      apply: pure, total ─► outcome + fleet events
+//! This crate contains no code. It re-exports the stable API of the workspace's crates, which
+//! `docs/architecture.md` describes.
 //!
-//!  controller (leader only) ─► propose the intent ─► call the provider ─► propose the result
-//! ```
+//! ## Embedding a replica
 //!
-//! | module | for |
-//! |---|---|
-//! | [`server`] | one replica, put together |
-//! | [`cli`] | the command line, one file a command |
-//! | [`api`] | everything that answers calls |
-//! | [`leader`], [`controllers`] | leader sessions, and the control loops that run in them |
-//! | [`store`] | typed client of the replicated state: propose changes, read views |
-//! | `backup` | scheduled snapshots |
-//! | [`liveness`] | when each node last sent a heartbeat |
-//! | [`health`] | policies that evaluate health reports |
-//! | [`scaling`] | how many machines a pool should have |
-//! | [`metrics_source`] | the metrics that autoscaling uses |
-//! | [`provider`], [`fake_cloud`] | clouds, and one to try things on |
-//! | [`sim`] | simulated fleets, to try policies on |
-//! | [`notify`] | telling the workload system and observers about nodes |
-//! | `join_key` | by what machines prove that they were bought |
-//! | `redundancy` | how many replicas may still fail |
-//! | `telemetry` | logs of this process |
-//! | [`config`] | the configuration file |
-//! | [`client`], [`agent`] | calling the replicas; the process on each GPU machine |
-//! | [`fleet`], [`host`], [`proto`] | crates of this workspace: the state machine, clocks and tasks, the wire |
+//! Your program can run a replica, and replace some of its parts through [`server::Plugins`].
+//! `cargo run --example embedded` shows all of them.
 //!
-//! ## In another program
-//!
-//! `navarch server` is one way to run a replica; a program that embeds one brings its own parts along as
-//! [`server::Plugins`]. `examples/embedded` does all of it: `cargo run --example embedded`.
-//!
-//! | its own | is a | and stands for |
+//! | part | interface | replaces |
 //! |---|---|---|
-//! | autoscaler | [`scaling::Autoscaler`] | the configured strategy of a pool; limits, cooldown, hold and pause stay |
-//! | figures | [`metrics_source::MetricsSource`] | a name in a pool's `metrics.order` |
-//! | cloud | [`provider::Provider`] | a configured provider of `type: custom` |
+//! | autoscaler | [`scaling::Autoscaler`] | a pool's strategy; its limits and holds still apply |
+//! | metrics | [`metrics_source::MetricsSource`] | a name in a pool's `metrics.order` |
+//! | cloud | [`provider::Provider`] | a provider of `type: custom` |
 //! | workload system | [`notify::Notifier`] | `server.notifier.type: custom` |
-//! | observers | [`notify::NodeHealthObserver`], [`notify::InstanceObserver`] | callbacks |
-//! | time | [`host::Clock`] | the fleet's time; Raft and sockets keep the system's |
+//! | observers | [`notify::NodeHealthObserver`], [`notify::InstanceObserver`] | nothing |
+//! | time | [`host::Clock`] | the fleet's clock; Raft and sockets use the system's |
 //!
 //! ```no_run
 //! # use std::sync::Arc;
@@ -58,7 +28,7 @@
 //! #     racks: Arc<dyn navarch::provider::Provider>,
 //! #     slurm: Arc<dyn navarch::notify::Notifier>,
 //! #     pager: Arc<dyn navarch::notify::NodeHealthObserver>,
-//! #     ledger: Arc<dyn navarch::notify::InstanceObserver>,
+//! #     audit: Arc<dyn navarch::notify::InstanceObserver>,
 //! #     clock: navarch::host::Clock,
 //! #     stop: tokio_util::sync::CancellationToken,
 //! # ) -> Result<(), Box<dyn std::error::Error>> {
@@ -80,7 +50,7 @@
 //!
 //!     fn decide(&self, view: &PoolView) -> Decision {
 //!         match view.queue_depth {
-//!             None => Decision::no_data(view, "nobody knows the queue"),
+//!             None => Decision::no_data(view, "the queue depth is unknown"),
 //!             Some(jobs) => Decision::demand(view, jobs.div_ceil(10), &format!("{jobs} jobs")),
 //!         }
 //!     }
@@ -88,12 +58,12 @@
 //!
 //! let mut options = Options::load("r1.yaml")?;
 //! options.plugins = options.plugins
-//!     .autoscaler("training", Arc::new(Backlog))   // in place of the pool's configured strategy
+//!     .autoscaler("training", Arc::new(Backlog))   // replaces the pool's strategy
 //!     .metrics_source(jobs)                        // `x-...` in a pool's metrics.order
 //!     .provider("racks", racks)                    // providers: {racks: {type: custom}}
 //!     .notifier(slurm)                             // server.notifier.type: custom
-//!     .health_observer(pager)                      // told of nodes that turn unhealthy
-//!     .instance_observer(ledger)                   // told of stale and failed instances
+//!     .health_observer(pager)                      // called for unhealthy nodes
+//!     .instance_observer(audit)                   // called for stale and failed instances
 //!     .clock(clock);                               // the fleet's time; a fake one for tests
 //! let server = Server::start(options).await?;
 //! println!("listening on {}", server.address());
@@ -102,9 +72,9 @@
 //! # }
 //! ```
 //!
-//! All replicas of a group should be the same program, for any may lead. Secrets come from the environment
-//! (`NAVARCH_AUTH_TOKEN`, `NAVARCH_AGENT_TOKEN`), tracing goes to whatever subscriber the program has, and a replica
-//! that cannot trust its disk any more ends the process, as it must.
+//! All replicas of a group should run the same program, because any of them may become the leader.
+//! Secrets come from the environment (`NAVARCH_AUTH_TOKEN`, `NAVARCH_AGENT_TOKEN`), and logs go to
+//! the program's `tracing` subscriber. A replica that cannot trust its disk exits the process.
 
 // Only the names in this file are a stable API. They are listed one by one, because the crates also
 // export items that only other crates of the workspace use.

@@ -2,7 +2,7 @@
 # Upgrades a running `navarch dev` from an earlier release by hand, without the chaos harness. The group has two pools
 # and an agent on this machine. Replicas restart on the new binary one at a time.
 #
-#   tests/dev_upgrade.sh [COMMIT]      # commit of the earlier release; default 2570083
+#   tests/dev_upgrade.sh RELEASE      # a folder in tests/released, or a commit
 #
 # Uses the binary in NAVARCH, or target/release/navarch.
 set -euo pipefail
@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 if [ "${1:-}" != --apart ]; then
     binary=$(realpath "${NAVARCH:-target/release/navarch}")
     [ -x "$binary" ] || { echo "dev_upgrade: binary $binary not found; build it, or set NAVARCH" >&2 && exit 2; }
-    old=$(tests/released/build.sh "${1:-2570083}")
+    old=$(tests/released/build.sh "${1:-}")
     # New network and PID namespaces prevent port conflicts and leftover processes.
     exec unshare --net --pid --fork --kill-child --mount-proc "$0" --apart "$old" "$binary"
 fi
@@ -68,8 +68,10 @@ for replica in $(printf 'r1\nr2\nr3\n' | grep -vx "$leader") "$leader"; do
 done
 navarch replica list
 navarch replica level --raise >"$dir/output" 2>&1 || fail "the level is not raised"
-navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a feature of the new level is refused"
+navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a feature of level 1 is refused"
+printf 'instance_manager: {boot_timeout: 1h}\n' >>"$dir/two-pools.yaml"
+navarch apply "$dir/two-pools.yaml" >"$dir/output" 2>&1 || fail "a feature of level 2 is refused"
 at_minimum || fail "the pools have changed"
 kill -INT "$agent" "$dev"
 wait "$dev" || fail "dev exited with code $?"
-progress "upgraded: level 1, five instances launched in total, and the agent stayed active"
+progress "upgraded: level raised, five instances launched in total, and the agent stayed active"

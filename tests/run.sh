@@ -1,6 +1,24 @@
-#!/bin/sh
-# Runs all tests, after installing the programs of others that some of them need. Arguments go to `cargo test`.
-set -eu
-cd "$(dirname "$0")/.."
-tests/peers/install.sh || echo "SKIPPED: tests that need programs of others: tests/peers/install.sh failed; see above" >&2
-exec cargo test --workspace "$@"
+#!/usr/bin/env bash
+# Installs the third-party programs that some tests need, and runs all tests. Arguments go to `cargo nextest run`, for example
+# a part of a test's name; with arguments, documentation tests are left out.
+set -uo pipefail
+cd "$(dirname "$0")/.." || exit
+
+tests/peers/install.sh || echo "SKIPPED: tests that need third-party programs: tests/peers/install.sh failed; see above" >&2
+PATH=$PATH:$PWD/target/peers/tools/bin
+if ! command -v cargo-nextest >/dev/null; then
+    echo "cargo-nextest is not installed, so the tests run with cargo test, which is slower" >&2
+    exec cargo test --workspace --no-fail-fast "$@"
+fi
+
+NAVARCH_SKIP_LOG=$(mktemp)
+export NAVARCH_SKIP_LOG
+trap 'rm -f "$NAVARCH_SKIP_LOG"' EXIT
+status=0
+cargo nextest run --workspace --config-file tests/nextest.toml "$@" || status=1
+if [ $# -eq 0 ]; then
+    cargo test --quiet --workspace --test 'embedded-*' || status=1
+    cargo test --quiet --workspace --no-fail-fast --doc || status=1
+fi
+cat "$NAVARCH_SKIP_LOG"
+exit $status

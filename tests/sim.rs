@@ -1,8 +1,8 @@
 //! End-to-end tests of `navarch sim`: the built-in scenarios, reports and error messages.
 
 use std::{
+    collections::BTreeSet,
     fs,
-    path::Path,
     process::{Command, Output},
 };
 
@@ -36,28 +36,44 @@ assertions: {assertions}
     )
 }
 
-#[test]
-fn all_built_in_scenarios_pass() {
-    let files = fs::read_dir("deploy/scenarios").unwrap().map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> = files.map(|path| path.to_str().unwrap().to_owned()).collect();
-    files.sort_unstable();
-    let listed = text(&navarch(&["sim", "list", "-o", "name"]).stdout);
-    let mut names: Vec<_> = listed.lines().collect();
-    names.sort_unstable();
-    let stems = files.iter().map(|file| Path::new(file).file_stem().unwrap().to_str().unwrap());
-    assert_eq!(names, stems.collect::<Vec<_>>(), "each file is listed, under its own name");
-    let mut arguments = vec!["sim", "run", "-o", "json"];
-    // `a-month` needs an optimized build, so `.ci/run --long` runs it instead.
-    arguments
-        .extend(files.iter().map(String::as_str).filter(|file| !file.ends_with("a-month.yaml")));
-    let output = navarch(&arguments);
-    let runs = json(&output);
-    for run in runs["runs"].as_array().unwrap() {
-        for one in run["assertions"].as_array().unwrap() {
-            assert_eq!(one["passed"], true, "{}: {one:#}", run["scenario"]);
+/// Defines one test for each built-in scenario, so that the scenarios run in parallel.
+macro_rules! built_in_scenarios {
+    ($($name:ident)*) => {
+        const TESTED_SCENARIOS: &[&str] = &[$(stringify!($name)),*];
+
+        mod built_in_scenario_passes {
+            $(#[test] fn $name() { super::assert_scenario_passes(stringify!($name)); })*
         }
+    };
+}
+
+built_in_scenarios! {
+    bad_health_check basic_fleet buggy_jobs capacity_drought cordon_and_drain fault_of_a_rack
+    full_reservation gpu_beyond_repair gpu_failure gpu_reset image_too_slow live_smoke
+    paused_replacement places_of_a_rack queue_burst refusing_provider scaled_by_mistake
+    scheduled_day thousand_nodes warm_spares window_ends
+}
+
+fn assert_scenario_passes(name: &str) {
+    let file = format!("deploy/scenarios/{}.yaml", name.replace('_', "-"));
+    let output = navarch(&["sim", "run", "-o", "json", &file]);
+    for assertion in json(&output)["assertions"].as_array().unwrap() {
+        assert_eq!(assertion["passed"], true, "{assertion:#}");
     }
     assert!(output.status.success());
+}
+
+#[test]
+fn every_scenario_file_is_listed_and_tested() {
+    let files = fs::read_dir("deploy/scenarios").unwrap().map(|entry| entry.unwrap().path());
+    let stems = files.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned());
+    let stems: BTreeSet<_> = stems.collect();
+    let listed = text(&navarch(&["sim", "list", "-o", "name"]).stdout);
+    assert_eq!(listed.lines().count(), stems.len());
+    assert_eq!(listed.lines().map(str::to_owned).collect::<BTreeSet<_>>(), stems);
+    // `a-month` needs an optimized build, so `.ci/run --long` runs it instead.
+    let tested = TESTED_SCENARIOS.iter().chain(&["a-month"]).map(|name| name.replace('_', "-"));
+    assert_eq!(tested.collect::<BTreeSet<_>>(), stems);
 }
 
 #[test]

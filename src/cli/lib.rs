@@ -47,6 +47,7 @@ mod invocation;
 mod issue;
 mod level;
 mod list;
+mod log_filter;
 mod man_pages;
 mod node;
 mod node_command;

@@ -33,7 +33,7 @@ pub struct FilterError {
 ///
 /// Fails if `level` is not a valid filter.
 pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
-    let filter = EnvFilter::try_new(level)
+    let filter = EnvFilter::try_new(crate::log_filter::translate(level))
         .map_err(|error| FilterError { given: level.to_owned(), reason: error.to_string() })?;
     let color = io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());

@@ -87,7 +87,7 @@ async fn running_command_is_listed_as_delivered_then_succeeded() {
         async move { client.call::<AckCommand>(request, &CallOptions::default()).await }
     };
     assert!(acknowledge(&node_id, &id).await.unwrap().message.acknowledged);
-    for (node, command) in [("somebody", &*id), (&*node_id, "nothing")] {
+    for (node, command) in [("other-node", &*id), (&*node_id, "nothing")] {
         let error = acknowledge(node, command).await.unwrap_err();
         assert_eq!(error.code(), tonic::Code::NotFound);
         let words = format!("node {node} has no command {command}");

@@ -7,7 +7,7 @@ use navarch::client::{
 use navarch_chaos::{proc::Group, until};
 use navarch_proto::api;
 
-use crate::group::{LIMIT, Turn, group};
+use crate::group::{LIMIT, Turn, group_with_default_timings};
 
 /// The time within which a replica without a quorum must report that it is not ready.
 const NOT_READY_LIMIT: Duration = Duration::from_secs(2);
@@ -16,7 +16,7 @@ const NOT_READY_LIMIT: Duration = Duration::from_secs(2);
 async fn replica_without_quorum_is_not_ready_but_serves_stale_reads() {
     let turn = Turn::take().await;
     let host = &turn.host;
-    let mut group = Group::start(host, group()).await.unwrap();
+    let mut group = Group::start(host, group_with_default_timings()).await.unwrap();
     let client = group.client().unwrap();
     let register = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
     client.call::<RegisterNode>(register, &CallOptions::default()).await.unwrap();

@@ -5,7 +5,7 @@ use navarch_chaos::{
     runs::{self, AvailabilityOptions, KillsOptions, Loads, MeasuredFault, Victims},
 };
 
-use crate::group::{Turn, group};
+use crate::group::{Turn, group_with_default_timings};
 
 #[tokio::test]
 async fn acknowledged_writes_survive_leader_kills() {
@@ -21,7 +21,7 @@ async fn survives(count: usize, victims: Victims) {
     let turn = Turn::take().await;
     let down = Duration::from_millis(300);
     let options = KillsOptions { count, victims, clients: 4, down, registers: 2, history: None };
-    let report = runs::kills(&turn.host, group(), options).await.unwrap();
+    let report = runs::kills(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
     assert_eq!(report.counts.failed_writes, 0, "{:#?}", report.failures);
     assert!(report.counts.writes > 10 && report.counts.reads > 10, "{:?}", report.counts);
@@ -49,7 +49,8 @@ async fn rolling_restart_transfers_leadership_without_failed_calls() {
     let turn = Turn::take().await;
     let records = tempfile::tempdir().unwrap();
     let options = measured(MeasuredFault::RollingRestart, Loads::Loaded, records.path());
-    let report = runs::availability(&turn.host, group(), options).await.unwrap();
+    let report =
+        runs::availability(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
     // An election takes at least 0.9 s, so this bound shows a leadership transfer while allowing
     // for a busy machine.
@@ -62,7 +63,8 @@ async fn availability_run_measures_each_phase_of_a_failover() {
     let turn = Turn::take().await;
     let records = tempfile::tempdir().unwrap();
     let options = measured(MeasuredFault::Kill, Loads::Loaded, records.path());
-    let report = runs::availability(&turn.host, group(), options).await.unwrap();
+    let report =
+        runs::availability(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
     let [record] = &RunRecord::load_all(records.path()).unwrap()[..] else { panic!("one record") };
     let [measured] = &record.availability[..] else { panic!("{record:?}") };

@@ -1,12 +1,12 @@
 use navarch_chaos::runs::{self, FormationOptions};
 
-use crate::group::{Turn, group};
+use crate::group::{Turn, group_with_default_timings};
 
 #[tokio::test]
 async fn replicas_killed_during_bootstrap_still_form_one_group() {
     let turn = Turn::take().await;
     let options = FormationOptions { kills: 10 };
-    let report = runs::formation(&turn.host, group(), options).await.unwrap();
+    let report = runs::formation(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
     assert_eq!(report.kills, 10);
 }

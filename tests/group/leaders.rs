@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_chaos::{report::Report as _, runs};
 
-use crate::group::{Turn, group};
+use crate::group::{Turn, group_with_default_timings};
 
 /// `navarch-chaos leaders` is the longer version of this test.
 #[tokio::test]
@@ -15,7 +15,7 @@ async fn leader_freezes_and_kills_never_mark_heartbeating_nodes_lost() {
         kill_for: Duration::from_secs(10),
         every: Duration::from_secs(6),
     };
-    let report = runs::leaders(&turn.host, group(), options).await.unwrap();
+    let report = runs::leaders(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert_eq!(report.violations(), [""; 0], "{report:?}");
     assert_eq!((report.frozen, report.killed), (1, 2));
 }
@@ -25,7 +25,7 @@ async fn leader_freezes_and_kills_never_mark_heartbeating_nodes_lost() {
 async fn observers_receive_every_change_across_leader_failovers() {
     let turn = Turn::take().await;
     let options = runs::ObserversOptions { failovers: 3, nodes: 10 };
-    let report = runs::observers(&turn.host, group(), options).await.unwrap();
+    let report = runs::observers(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert_eq!(report.violations(), [""; 0], "{report:?}");
     assert!(report.to_unhealthy > 5 && report.troubles > 0, "{report:?}");
 }

@@ -26,6 +26,6 @@ async fn third_party_clients_register_at_one_replica_and_read_from_others() {
         .unwrap();
     let text = String::from_utf8_lossy(&check.stdout);
     let errors = String::from_utf8_lossy(&check.stderr);
-    println!("{text}{errors}");
+    text.lines().filter_map(|line| line.strip_prefix("SKIPPED: ")).for_each(skip);
     assert!(check.status.success(), "{text}{errors}");
 }

@@ -15,7 +15,7 @@ async fn data_and_interfaces_of_earlier_releases_still_work() {
         .await;
     let check = match check {
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            return skip("what releases stored and offered; there is no python3");
+            return skip("python3 is not installed");
         }
         other => other.unwrap(),
     };

@@ -8,7 +8,7 @@ use navarch_chaos::{
     shim::Shim,
 };
 
-use crate::group::{Turn, group, skip};
+use crate::group::{Turn, group_with_default_timings, skip};
 
 /// A short scenario with two faults: a leader that clients can reach is partitioned into a
 /// minority, and a leader's `fsync` fails.
@@ -26,7 +26,7 @@ async fn invariants_hold_with_leader_in_minority_and_fsync_error() {
     let shim = Shim::build().await.unwrap();
     let turn = Turn::take().await;
     let without_shim = shim.is_err();
-    let means = SuiteContext { group: group(), other_program: None, shim };
+    let means = SuiteContext { group: group_with_default_timings(), other_program: None, shim };
     let scenario = Scenario::parse(SHORT).unwrap();
     let performance = perform(&turn.host, &means, &scenario, 1).await.unwrap();
     let ScenarioRun { faults, violations, invariants, load, .. } = &performance;
@@ -49,10 +49,14 @@ fn power_loss(rounds: usize, pretend_unsynced: bool) -> PowerLossOptions {
 #[tokio::test]
 async fn acknowledged_writes_survive_power_loss_on_all_replicas() {
     let turn = Turn::take().await;
-    let report = match runs::power_loss(&turn.host, group(), power_loss(4, false)).await.unwrap() {
-        Ok(report) => report,
-        Err(why) => return skip(&why),
-    };
+    let report =
+        match runs::power_loss(&turn.host, group_with_default_timings(), power_loss(4, false))
+            .await
+            .unwrap()
+        {
+            Ok(report) => report,
+            Err(why) => return skip(&why),
+        };
     assert!(report.violations.is_empty(), "{:#?}", report.violations);
     assert_eq!(report.cuts, 4);
     assert!(report.damage.unsynced > 0 && report.damage.lost > 0, "{:?}", report.damage);
@@ -62,10 +66,14 @@ async fn acknowledged_writes_survive_power_loss_on_all_replicas() {
 #[tokio::test]
 async fn power_loss_run_detects_disks_that_ignore_fsync() {
     let turn = Turn::take().await;
-    let report = match runs::power_loss(&turn.host, group(), power_loss(2, true)).await.unwrap() {
-        Ok(report) => report,
-        Err(why) => return skip(&why),
-    };
+    let report =
+        match runs::power_loss(&turn.host, group_with_default_timings(), power_loss(2, true))
+            .await
+            .unwrap()
+        {
+            Ok(report) => report,
+            Err(why) => return skip(&why),
+        };
     let lost = report.violations.iter().any(|violation| violation.contains("lost"));
     assert!(lost, "{:#?}", report.violations);
 }

@@ -162,7 +162,7 @@ async fn new_leader_resumes_ssh_setup_without_repeating_commands() {
     let turn = Turn::take().await;
     let machines = match Machines::start() {
         Ok(machines) => machines,
-        Err(reason) => return skip(&format!("machines that are set up over SSH: {reason}")),
+        Err(reason) => return skip(&reason),
     };
     let mut group = machines.group(&turn.host, POOL).await;
     until(&turn.host, "both machines to be at their second command", LIMIT, || async {
@@ -224,7 +224,7 @@ async fn ssh_setup_failures_are_explained_without_leaking_the_key() {
     let turn = Turn::take().await;
     let machines = match Machines::start() {
         Ok(machines) => machines,
-        Err(reason) => return skip(&format!("reasons of failed set-ups: {reason}")),
+        Err(reason) => return skip(&reason),
     };
     fs::copy(machines.path("key"), machines.path("open")).unwrap();
     fs::set_permissions(machines.path("open"), Permissions::from_mode(0o644)).unwrap();
@@ -282,7 +282,7 @@ async fn ssh_setup_stops_when_the_host_key_changes() {
     let turn = Turn::take().await;
     let mut machines = match Machines::start() {
         Ok(machines) => machines,
-        Err(reason) => return skip(&format!("machines with changed host keys: {reason}")),
+        Err(reason) => return skip(&reason),
     };
     let group = machines.group(&turn.host, PINNED).await;
     until(&turn.host, "the first command", LIMIT, || async {

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use navarch_chaos::{proc::CloudApi, report::Report as _, runs};
 
-use crate::group::{Turn, group};
+use crate::group::{Turn, group_with_default_timings};
 
 /// `navarch-chaos steps` is the longer version of this test.
 #[tokio::test]
@@ -14,7 +14,7 @@ async fn leader_crash_mid_operation_neither_leaks_nor_duplicates_machines() {
         random: Duration::from_secs(5),
         cloud: CloudApi::Http,
     };
-    let report = runs::steps(&turn.host, group(), options).await.unwrap();
+    let report = runs::steps(&turn.host, group_with_default_timings(), options).await.unwrap();
     assert_eq!(report.violations(), [""; 0]);
     let struck = report.points.iter().filter(|point| point.after_ms.is_some()).count();
     assert!(struck >= 5, "{:?}", report.points);

@@ -40,9 +40,9 @@ fn cases() -> Vec<Case> {
         code: None,
     };
     vec![
-        case("GetNode", json!({"nodeId": "nobody"}), 404, "not_found"),
-        case("Heartbeat", json!({"node_id": "nobody"}), 404, "not_found"),
-        case("ReportHealth", json!({"nodeId": "nobody"}), 404, "not_found"),
+        case("GetNode", json!({"nodeId": "missing-node"}), 404, "not_found"),
+        case("Heartbeat", json!({"node_id": "missing-node"}), 404, "not_found"),
+        case("ReportHealth", json!({"nodeId": "missing-node"}), 404, "not_found"),
         case("GetInstance", json!({"instanceId": "none"}), 404, "not_found"),
         case("RegisterNode", json!({}), 400, "invalid_argument"),
         case("RegisterNode", json!({"nodeId": "x".repeat(10_000)}), 400, "invalid_argument"),
@@ -104,8 +104,8 @@ async fn every_replica_returns_documented_errors_and_honors_deadlines() {
                 let message = error["message"].as_str().unwrap_or_default();
                 assert_ne!(message, "", "{context}: {error}");
                 // Clients of the Go implementation match on this exact message.
-                let words = "node not found: nobody";
-                let names_node = case.body.to_string().contains("nobody");
+                let words = "node not found: missing-node";
+                let names_node = case.body.to_string().contains("missing-node");
                 assert_eq!(message.starts_with(words), names_node, "{error}");
                 assert!(applied || code == "invalid_argument", "{context}: no index");
             }

@@ -1,49 +1,59 @@
-#!/bin/sh
-# Installs the programs that nobody here wrote into target/peers: clients, for check.py and
-# `cargo test --test connect`; etcd, for navarch-chaos; Prometheus, for `cargo test --test prometheus`; the schemas of
-# Kubernetes, for kubernetes.py; clients of clouds and moto, for clouds.py; sshd, for `cargo test --test group set_up`; the
-# servers of Kubernetes, for cluster.py. In CI it also installs Chromium on the system, for browser.py.
+#!/usr/bin/env bash
+# Installs the third-party programs that tests use, and links them as target/peers: gRPC and cloud clients, moto, etcd,
+# Prometheus, sshd, Kubernetes, Slurm and cargo subcommands. The installation is cached by the hash of its inputs. A program
+# that cannot be installed is reported and tried again on the next run. In CI, this also installs some system packages.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
-home="$root/target/peers"
-if [ ! -x "$home/bin/python" ]; then
+. "$root/tests/cache.sh"
+home=$cache/peers/$({ cat "$root"/tests/peers/{install.sh,requirements.txt} && python3 --version; } | digest)
+mkdir -p "$home" "$root/target"
+exec 9>"$home/lock" && flock 9
+[ -L "$root/target/peers" ] || rm -rf "$root/target/peers"
+ln -sfn "$home" "$root/target/peers"
+
+if [ ! -f "$home/python-installed" ]; then
     python3 -m venv "$home"
+    "$home/bin/pip" install --quiet --disable-pip-version-check --no-compile --requirement "$root/tests/peers/requirements.txt"
+    touch "$home/python-installed"
+    echo "installed in $home: Python packages"
 fi
-"$home/bin/pip" install --quiet --disable-pip-version-check --requirement "$root/tests/peers/requirements.txt"
-echo "installed in $home: $("$home/bin/buf" --version 2>&1 | sed 's/^/buf /')"
 
 is_ci_root() {
     [ -n "${CI:-}" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null
 }
-# A new machine has no lists of packages, or lists of versions that are gone.
-if is_ci_root; then
-    apt-get update --quiet=2
-fi
 
-# Debian's package is unpacked, not installed: it would start a service, and needs no other package to run.
+# A new machine has no package lists, or outdated ones.
+has_package_lists=
+update_package_lists() {
+    if [ -z "$has_package_lists" ] && is_ci_root; then apt-get update --quiet=2; fi
+    has_package_lists=yes
+}
+[ -x "$home/slurm/usr/sbin/slurmctld" ] || update_package_lists
+
+# Debian's package is unpacked instead of installed, because installing it would start a service.
 if [ ! -x "$home/prometheus/usr/bin/prometheus" ]; then
     download=$(mktemp -d)
     if (cd "$download" && apt-get download prometheus && dpkg-deb -x prometheus_*.deb "$home/prometheus") \
         >"$download/log" 2>&1; then
         echo "installed in $home/prometheus: $("$home/prometheus/usr/bin/prometheus" --version 2>&1 | sed -n 1p)"
     else
-        echo "no prometheus: $(tail -n 1 "$download/log"); its test will say SKIPPED" >&2
+        echo "no prometheus: $(tail -n 1 "$download/log"); its test will be skipped" >&2
     fi
     rm -rf "$download"
 fi
 
-# The same for sshd. Its library is unpacked beside it.
+# sshd is unpacked too, with the one library that it needs.
 if [ ! -x /usr/sbin/sshd ] && [ ! -x "$home/openssh/usr/sbin/sshd" ]; then
     download=$(mktemp -d)
     if (cd "$download" && apt-get download openssh-server libwrap0 &&
         for package in *.deb; do dpkg-deb -x "$package" "$home/openssh" || exit 1; done) >"$download/log" 2>&1; then
         echo "installed in $home/openssh: sshd"
     else
-        echo "no sshd: $(tail -n 1 "$download/log"); its tests will say SKIPPED" >&2
+        echo "no sshd: $(tail -n 1 "$download/log"); its tests will be skipped" >&2
     fi
     rm -rf "$download"
 fi
-# One name for either of the two.
+# Tests use bin/sshd, which runs the system's sshd or the unpacked one.
 if [ -x /usr/sbin/sshd ]; then
     ln -sf /usr/sbin/sshd "$home/bin/sshd"
 elif [ -x "$home/openssh/usr/sbin/sshd" ]; then
@@ -55,13 +65,20 @@ END
     chmod +x "$home/bin/sshd"
 fi
 
-# Kubernetes, from conda-forge, and what its Pods need on a host: Debian's network plugins, and a program that sleeps.
+# Prebuilt cargo subcommands. Without micromamba, .ci/run builds the ones that it needs, and tests/run.sh uses `cargo test`.
+if [ ! -x "$home/tools/bin/cargo-deny" ] && command -v micromamba >/dev/null; then
+    micromamba create --yes --quiet --prefix "$home/tools" --channel conda-forge \
+        cargo-deny=0.19.0 cargo-machete=0.9.1 'cargo-nextest>=0.9.132' >/dev/null 2>&1 ||
+        echo "cannot install cargo-deny, cargo-machete and cargo-nextest from conda-forge" >&2
+fi
+
+# Kubernetes comes from conda-forge. Its Pods need Debian's network plugins, and busybox as their process.
 if [ ! -x "$home/kubernetes/bin/kubelet" ]; then
     if command -v micromamba >/dev/null && micromamba create --yes --quiet --prefix "$home/kubernetes" \
         --channel conda-forge 'kubernetes-server>=1.34,<1.35' >/dev/null 2>&1; then
         echo "installed in $home/kubernetes: $("$home/kubernetes/bin/kubelet" --version)"
     else
-        echo "no servers of Kubernetes, which take micromamba; their check will say SKIPPED" >&2
+        echo "cannot install Kubernetes, which needs micromamba; its tests will be skipped" >&2
     fi
 fi
 if [ -x "$home/kubernetes/bin/kubelet" ] && [ ! -x "$home/kubernetes/bin/busybox" ]; then
@@ -72,20 +89,20 @@ if [ -x "$home/kubernetes/bin/kubelet" ] && [ ! -x "$home/kubernetes/bin/busybox
         >"$download/log" 2>&1; then
         echo "installed in $home/kubernetes: network plugins and busybox"
     else
-        echo "no network plugins: $(tail -n 1 "$download/log"); the check of Pods will say SKIPPED" >&2
+        echo "no network plugins: $(tail -n 1 "$download/log"); the Kubernetes provider test will be skipped" >&2
     fi
     rm -rf "$download"
 fi
 
-# Root's sshd asks for a user and a directory of this name, which the installed package would make.
+# When root runs sshd, it needs this user and this directory, which installing the package would create.
 if [ "$(id -u)" = 0 ]; then
     id sshd >/dev/null 2>&1 ||
         useradd --system --no-create-home --home-dir /run/sshd --shell /usr/sbin/nologin sshd ||
-        echo "no user sshd; the tests of set-ups over SSH will say SKIPPED" >&2
+        echo "cannot create the user sshd; the SSH tests will be skipped" >&2
     mkdir -p /run/sshd
 fi
 
-# Slurm and all that it needs, as a root file system: that of Debian 12 knows no tokens (JWT). slurm.sh uses it.
+# Unpacks Debian 13's Slurm and its dependencies as a root file system for slurm.sh. Debian 12's Slurm has no JWT support.
 unpack_slurm() {
     mkdir -p lists/partial cache/archives/partial
     touch status
@@ -107,7 +124,7 @@ unpack_slurm() {
     echo root:x:0: >"$home/slurm/etc/group"
     touch "$home/slurm/etc/hosts"
     ln -sf bash "$home/slurm/usr/bin/sh"
-    # What Debian's alternatives would do. The last one says that all is there.
+    # Debian's alternatives would create these links. The last one marks the installation as complete.
     for program in slurmd slurmstepd slurmctld; do
         ln -s "$program-wlm" "$home/slurm/usr/sbin/$program" || return 1
     done
@@ -117,17 +134,22 @@ if [ ! -x "$home/slurm/usr/sbin/slurmctld" ]; then
     if (cd "$download" && unpack_slurm) >"$download/log" 2>&1; then
         echo "installed in $home/slurm: slurmctld"
     else
-        echo "no Slurm: $(tail -n 1 "$download/log"); its tests will say SKIPPED" >&2
+        echo "no Slurm: $(tail -n 1 "$download/log"); its tests will be skipped" >&2
     fi
     rm -rf "$download"
 fi
 
-# Chromium finds its libraries and fonts only where they are installed. That changes the system, so only CI's is changed.
-if ! command -v chromium >/dev/null || ! command -v chromedriver >/dev/null; then
+# These programs work only when installed on the system, so only a CI machine gets them.
+missing=()
+for entry in chromium:chromium chromedriver:chromium-driver mmdebstrap:mmdebstrap strace:strace systemd-analyze:systemd; do
+    command -v "${entry%:*}" >/dev/null || missing+=("${entry#*:}")
+done
+if [ ${#missing[@]} -gt 0 ]; then
     if is_ci_root; then
-        DEBIAN_FRONTEND=noninteractive apt-get install --quiet=2 --yes --no-install-recommends chromium chromium-driver >/dev/null
-        echo "installed: $(chromium --version)"
+        update_package_lists
+        DEBIAN_FRONTEND=noninteractive apt-get install --quiet=2 --yes --no-install-recommends "${missing[@]}" >/dev/null
+        echo "installed: ${missing[*]}"
     else
-        echo "no Chromium (Debian's packages chromium and chromium-driver); the check of the pages will say SKIPPED" >&2
+        echo "checks that need these Debian packages will be skipped: ${missing[*]}" >&2
     fi
 fi

@@ -1,22 +1,23 @@
 #!/usr/bin/env bash
-# Builds the program of an earlier release from git and prints its path: `tests/released/build.sh 2570083`. A clone without
-# that commit ends with code 3.
+# Builds the binary of a release from git, caches it, and prints its path: `tests/released/build.sh 0.2.0`. Exits with code 3
+# if this clone does not have the commit.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+. tests/cache.sh
 
-commit=${1:?"no release is given: name one of the folders in tests/released, or a commit"}
-target="$PWD/target/released/$commit"
-[ ! -f "tests/released/$commit/commit.txt" ] || commit=$(cat "tests/released/$commit/commit.txt")
-if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
-    echo "this clone does not have the commit $commit; \`git fetch --unshallow\` gets it" >&2
+release=${1:?"no release given; name a folder in tests/released, or a commit"}
+[ ! -f "tests/released/$release/commit.txt" ] || release=$(cat "tests/released/$release/commit.txt")
+if ! commit=$(git rev-parse --quiet --verify "$release^{commit}"); then
+    echo "this clone does not have the commit $release; run \`git fetch --unshallow\`" >&2
     exit 3
 fi
-program="$target/debug/navarch"
-if [ ! -x "$program" ]; then
-    sources=$(mktemp -d)
-    trap 'rm -rf "$sources"' EXIT
-    git archive "$commit" | tar -x -C "$sources"
-    # Libraries that both releases use are compiled once.
-    CARGO_BUILD_BUILD_DIR=$PWD/target cargo build --quiet --locked --manifest-path "$sources/Cargo.toml" --target-dir "$target" -p navarch >&2
+binary=$cache/released/$commit/navarch
+if [ ! -x "$binary" ]; then
+    scratch=$(mktemp -d)
+    trap 'rm -rf "$scratch"' EXIT
+    git archive --prefix=sources/ "$commit" | tar -xmC "$scratch"
+    CARGO_BUILD_BUILD_DIR=$PWD/target cargo build --quiet --locked -p navarch "${separate_artifacts[@]}" \
+        --manifest-path "$scratch/sources/Cargo.toml" --target-dir "$scratch/target" >&2
+    install -D "$scratch/target/debug/navarch" "$binary.$$" && mv "$binary.$$" "$binary"
 fi
-echo "$program"
+echo "$binary"

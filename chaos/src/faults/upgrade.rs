@@ -1,4 +1,5 @@
 use std::{
+    fs,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -6,7 +7,7 @@ use std::{
 use async_trait::async_trait;
 use navarch_client::{
     CallError, CallOptions,
-    rpc::{ChangeLevel, ListPools, PausePool},
+    rpc::{ApplyFleet, ChangeLevel, GetLevel, ListPools, PausePool},
 };
 use navarch_proto::api;
 
@@ -95,7 +96,11 @@ impl Fault for RaiseLevel {
         };
         let (last, older) = (stage.group.len() - 1, stage.program.clone());
         restart_from(stage, last, &older).await?;
-        let refused = pause(stage).await;
+        let client = stage.group.client_of(0);
+        let options = CallOptions::within(LIMIT);
+        let level = client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await;
+        let level = level.map_err(ChaosError::call("read the feature level"))?.message.level;
+        let refused = if level == 0 { pause(stage).await } else { set_boot_timeout(stage).await? };
         let name = stage.group.name(last).to_owned();
         let names_replica = match &refused {
             Err(CallError::Refused { message, .. }) => message.contains(&format!("replica {name}")),
@@ -103,8 +108,8 @@ impl Fault for RaiseLevel {
         };
         if !names_replica {
             let what = format!(
-                "expected a level 1 feature to be rejected because {name} supports only \
-                     level 0, but got {refused:?}"
+                "expected a newer feature to be rejected because {name} supports only level \
+                 {level}, but got {refused:?}"
             );
             stage.violations.push(what);
         }
@@ -113,10 +118,10 @@ impl Fault for RaiseLevel {
             change: api::LevelChange::Raise.into(),
             ..api::ChangeLevelRequest::default()
         };
-        let client = stage.group.client()?;
-        let raised = client.call::<ChangeLevel>(request, &CallOptions::within(LIMIT)).await;
+        let raised = stage.group.client()?.call::<ChangeLevel>(request, &options).await;
         raised.map_err(ChaosError::call("raise the feature level"))?;
         pause(stage).await.map_err(ChaosError::call("pause a pool temporarily"))?;
+        set_boot_timeout(stage).await?.map_err(ChaosError::call("set the boot timeout"))?;
         let all: Vec<_> = stage.indices().collect();
         Ok(InjectOutcome::Injected(stage.names(&all)))
     }
@@ -148,4 +153,16 @@ async fn pause(stage: &TestCluster) -> Result<(), CallError> {
         client.call::<PausePool>(request, &options).await?;
     }
     Ok(())
+}
+
+/// Applies the group's configuration with a boot timeout, a feature of level 2, through the first
+/// replica. Returns the result of the call.
+async fn set_boot_timeout(stage: &TestCluster) -> Result<Result<(), CallError>, ChaosError> {
+    let path = stage.group.directory().join(format!("{}.yaml", stage.group.name(0)));
+    let text = fs::read_to_string(&path);
+    let text = text.map_err(ChaosError::system(format!("read {}", path.display())))?;
+    let yaml = text.replace("instance_manager: {", "instance_manager: {boot_timeout: 1h, ");
+    let request = api::ApplyFleetRequest { yaml, ..api::ApplyFleetRequest::default() };
+    let (client, options) = (stage.group.client_of(0), CallOptions::within(LIMIT));
+    Ok(client.call::<ApplyFleet>(request, &options).await.map(drop))
 }

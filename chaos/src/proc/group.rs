@@ -311,7 +311,7 @@ impl Group {
     }
 
     fn admit(&mut self, paths: ReplicaPaths, initial: &[ReplicaPaths]) -> Result<(), ChaosError> {
-        let written = paths.write_config(initial, &self.options.fleet, &self.cloud_reach());
+        let written = paths.write_config(initial, &self.options, &self.cloud_reach());
         written.map_err(ChaosError::system(format!("write {}", paths.config.display())))?;
         let arguments = ["server", "--exit-with-parent", "--config"].map(str::to_owned);
         let arguments = arguments.into_iter().chain([paths.config.display().to_string()]);

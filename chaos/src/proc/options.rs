@@ -1,4 +1,4 @@
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use crate::shim::Shim;
 
@@ -23,6 +23,8 @@ pub struct GroupOptions {
     pub linked: bool,
     /// The library to preload into each replica for disk and clock faults, if any.
     pub shim: Option<Shim>,
+    /// The shortest election timeout of the replicas. `None` keeps the default timings.
+    pub election_timeout: Option<Duration>,
 }
 
 impl GroupOptions {
@@ -37,6 +39,7 @@ impl GroupOptions {
             environment: Vec::new(),
             linked: false,
             shim: None,
+            election_timeout: None,
         }
     }
 }

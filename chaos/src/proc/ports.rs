@@ -1,8 +1,13 @@
 use std::{
-    collections::BTreeMap,
+    collections::VecDeque,
     io,
     net::{Ipv4Addr, TcpListener},
     ops::Range,
+    os::{
+        linux::net::SocketAddrExt as _,
+        unix::net::{SocketAddr, UnixDatagram},
+    },
+    sync::{Mutex, PoisonError},
 };
 
 use rand::RngExt as _;
@@ -14,31 +19,54 @@ const RANGE: Range<u16> = 20_000..32_000;
 /// Maximum number of ports to try.
 const TRIES: usize = 1_000;
 
-/// Returns `count` random unused loopback ports.
+/// How many of the most recently chosen ports stay reserved. Each takes a file descriptor.
+const MAX_RESERVATIONS: usize = 128;
+
+static RESERVATIONS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());
+
+/// Returns `count` random unused loopback ports. They are reserved, so that a test in another
+/// process does not choose the port of a replica that is stopped or has not started yet.
 ///
 /// # Errors
 ///
 /// Fails if not enough free ports are found.
 pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
-    // The listeners stay open until the search ends, so that no port is chosen twice.
-    let mut held = BTreeMap::new();
     let mut random = rand::rng();
-    for _ in 0..TRIES {
-        if held.len() == count {
-            return Ok(held.into_keys().collect());
-        }
-        let port = random.random_range(RANGE);
-        if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            held.insert(port, listener);
-        }
+    let candidates = (0..TRIES).map(|_| random.random_range(RANGE));
+    let mut ports: Vec<_> = candidates.filter(|port| reserve(*port).is_ok()).take(count).collect();
+    let found = ports.len();
+    if found < count {
+        return Err(io::Error::other(format!(
+            "{found} of {count} free ports found in {TRIES} tries"
+        )));
     }
-    let found = held.len();
-    Err(io::Error::other(format!("{found} of {count} free ports found in {TRIES} tries")))
+    ports.sort_unstable();
+    Ok(ports)
+}
+
+/// Reserves a free port by binding an abstract Unix socket that is named after it. Like the port,
+/// the name belongs to the network namespace and is released when the process exits.
+fn reserve(port: u16) -> io::Result<()> {
+    let name = SocketAddr::from_abstract_name(format!("navarch-chaos-port-{port}"))?;
+    let reservation = UnixDatagram::bind_addr(&name)?;
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    let mut reservations = RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    if reservations.len() == MAX_RESERVATIONS {
+        reservations.pop_front();
+    }
+    reservations.push_back(reservation);
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn chosen_port_cannot_be_reserved_again() {
+        let port = free_ports(1).unwrap()[0];
+        assert_eq!(reserve(port).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
 
     #[test]
     fn free_ports_are_bindable_and_distinct() {

@@ -4,7 +4,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::options::FleetFile;
+use super::options::GroupOptions;
 
 /// A replica's network addresses and file paths.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,10 +54,10 @@ impl ReplicaPaths {
     pub(super) fn write_config(
         &self,
         initial: &[ReplicaPaths],
-        fleet: &FleetFile,
+        options: &GroupOptions,
         cloud: &str,
     ) -> io::Result<()> {
-        fs::write(&self.config, self.config_text(initial, fleet, cloud))
+        fs::write(&self.config, self.config_text(initial, options, cloud))
     }
 
     /// Sets `snapshot_every` in the configuration file, or removes it for `None`.
@@ -65,7 +65,8 @@ impl ReplicaPaths {
         fs::write(&self.config, with_snapshots(&fs::read_to_string(&self.config)?, entries))
     }
 
-    fn config_text(&self, initial: &[ReplicaPaths], fleet: &FleetFile, cloud: &str) -> String {
+    fn config_text(&self, initial: &[ReplicaPaths], options: &GroupOptions, cloud: &str) -> String {
+        let fleet = &options.fleet;
         let Self { name, address, peer_address, reach, peer_reach, data_dir, .. } = self;
         let data_dir = quoted(&data_dir.to_string_lossy());
         let mut text =
@@ -77,6 +78,10 @@ impl ReplicaPaths {
             text,
             "cluster:\n  replica: {name}\n  data_dir: {data_dir}\n  peer_address: \"{peer_address}\"\n"
         );
+        if let Some(timeout) = options.election_timeout {
+            let (min, max) = (timeout.as_millis(), timeout.as_millis() * 3 / 2);
+            let _ = writeln!(text, "  timings: {{election_min: {min}ms, election_max: {max}ms}}");
+        }
         match initial {
             [] => {
                 let _ = writeln!(text, "  advertise_peer_address: \"{peer_reach}\"");
@@ -116,7 +121,10 @@ fn quoted(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::proc::FleetFile;
 
     #[test]
     fn generated_replica_configurations_parse() {
@@ -125,9 +133,13 @@ mod tests {
             .map(|port| ReplicaPaths::new(directory, usize::from(port), (port, 100 + port)));
         let sections = "providers:\n  p: {type: http, url: \"http://{cloud}\"}\n".to_owned();
         let fleet = FleetFile { sections, ..FleetFile::quiet() };
-        let text = replicas[1].config_text(&replicas, &fleet, "127.0.0.1:7");
+        let defaults = GroupOptions::new(PathBuf::new());
+        let election_timeout = Some(Duration::from_secs(1));
+        let options = GroupOptions { fleet, election_timeout, ..defaults.clone() };
+        let text = replicas[1].config_text(&replicas, &options, "127.0.0.1:7");
         let config = navarch_config::parse(&text, "test.yaml").expect("loads");
         assert_eq!(config.replica.name, "r2");
+        assert_eq!(config.replica.timings.election_max, Duration::from_millis(1_500));
         assert_eq!(config.replica.data_dir, directory.join("r2"));
         assert_eq!(config.replica.initial_replicas.len(), 3);
         assert!(text.contains("http://127.0.0.1:7"), "{text}");
@@ -136,7 +148,7 @@ mod tests {
         assert_eq!(replica.snapshot_every, Some(60));
         assert_eq!(with_snapshots(&often, None), text);
         let behind = replicas[2].clone().behind((13, 113));
-        let waits = behind.config_text(&[], &FleetFile::quiet(), "");
+        let waits = behind.config_text(&[], &defaults, "");
         let waits = navarch_config::parse(&waits, "test.yaml").expect("loads").replica;
         assert!(waits.initial_replicas.is_empty());
         assert_eq!((&*waits.address, &*waits.peer_address), ("127.0.0.1:3", "127.0.0.1:103"));

@@ -13,7 +13,7 @@ async fn board() -> Option<(TempDir, Shim, FaultControls)> {
     let shim = match Shim::build().await.unwrap() {
         Ok(shim) => shim,
         Err(why) => {
-            eprintln!("SKIPPED: {why}");
+            navarch_testing::skip(&why);
             return None;
         }
     };

@@ -342,10 +342,7 @@ mod tests {
     fn real_dev_kmsg_is_read_in_sequence_order_if_accessible() {
         let device = Path::new("/dev/kmsg");
         if let Err(error) = readable(device) {
-            // Write to stderr directly, because the test harness captures `eprintln!`. A write
-            // error is harmless.
-            let _ =
-                writeln!(io::stderr(), "SKIPPED: the kernel log's device cannot be read: {error}");
+            navarch_testing::skip(&format!("cannot read /dev/kmsg: {error}"));
             return;
         }
         let other = Position { log: "another boot".to_owned(), next: 0 };

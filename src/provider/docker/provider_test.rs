@@ -86,7 +86,7 @@ fn order(name: &str, cluster: &str) -> Order {
 #[tokio::test]
 async fn docker_container_is_launched_once_listed_and_terminated() {
     if let Err(why) = make_image() {
-        println!("SKIPPED: no containers here: {why}");
+        navarch_testing::skip(&format!("cannot run Docker containers: {why}"));
         return;
     }
     let cluster = format!("navarch-test-{}", id());

@@ -190,7 +190,7 @@ async fn pods_are_launched_once_listed_across_pages_and_terminated() {
 fn check_schema(cluster: &Cluster, folder: &Path) {
     let program = navarch_testing::workspace_path("target/peers/bin/kubernetes-validate");
     if !program.exists() {
-        println!("SKIPPED: {} does not exist", program.display());
+        navarch_testing::skip("kubernetes-validate is missing; run tests/peers/install.sh");
         return;
     }
     let mut pod = cluster.0.lock().unwrap()["i-2"].clone();

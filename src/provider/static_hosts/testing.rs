@@ -105,7 +105,7 @@ impl Racks {
     /// Starts `count` hosts, or returns `None` if `sshd` is not installed.
     pub(super) async fn start(count: usize) -> Option<Self> {
         if !navarch_testing::workspace_path(SSHD).exists() {
-            println!("SKIPPED: {SSHD} does not exist; run tests/peers/install.sh");
+            navarch_testing::skip("sshd is missing; run tests/peers/install.sh");
             return None;
         }
         let folder = tempfile::tempdir().unwrap();

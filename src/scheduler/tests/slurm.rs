@@ -128,7 +128,7 @@ fn is_busy(snapshot: &Snapshot) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     if let Some(why) = missing() {
-        println!("{why}");
+        navarch_testing::skip(why.trim_start_matches("SKIPPED: "));
         return;
     }
     let mut cluster = Cluster::begin();

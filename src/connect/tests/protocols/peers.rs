@@ -10,11 +10,7 @@ use crate::toy::{Server, Setup, TokenAuthorizer};
 async fn third_party_clients_get_consistent_results() {
     let python = navarch_testing::workspace_path("target/peers/bin/python");
     if !python.exists() {
-        // Writing directly to stderr bypasses the test harness's output capture.
-        let _ = std::io::Write::write_all(
-            &mut std::io::stderr(),
-            b"SKIPPED: grpcio and buf curl against our port; run tests/peers/install.sh first\n",
-        );
+        navarch_testing::skip("grpcio and buf are missing; run tests/peers/install.sh");
         return;
     }
     let nodes = crate::toy::Nodes::default();
@@ -37,6 +33,6 @@ async fn third_party_clients_get_consistent_results() {
         .unwrap();
     let text = String::from_utf8_lossy(&check.stdout);
     let errors = String::from_utf8_lossy(&check.stderr);
-    println!("{text}{errors}");
+    text.lines().filter_map(|line| line.strip_prefix("SKIPPED: ")).for_each(navarch_testing::skip);
     assert!(check.status.success(), "{text}{errors}");
 }

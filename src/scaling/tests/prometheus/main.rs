@@ -146,10 +146,3 @@ fn one_series(value: &str) -> String {
     let series = format!(r#"{{"metric":{{}},"value":[1700000000,"{value}"]}}"#);
     format!(r#"{{"status":"success","data":{{"resultType":"vector","result":[{series}]}}}}"#)
 }
-
-/// Reports a skipped test directly on stderr, because the test harness captures normal output.
-fn skip(reason: &str) {
-    use std::io::Write as _;
-    // A write error is ignored, because a closed stderr has no reader.
-    let _ = writeln!(std::io::stderr(), "SKIPPED: {reason}");
-}

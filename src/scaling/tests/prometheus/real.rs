@@ -5,7 +5,7 @@ use std::time::Duration;
 use navarch_host::Clock;
 use navarch_scaling::metrics_source::MetricValue;
 
-use super::{ALL, Fixture, INTERVAL_MS, MockServer, START_MS, http, process, skip};
+use super::{ALL, Fixture, INTERVAL_MS, MockServer, START_MS, http, process};
 
 /// The timeout for Prometheus to start and scrape. It is generous to allow for busy machines.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -24,7 +24,7 @@ broken NaN
 #[tokio::test]
 async fn real_prometheus_results_yield_values_or_reasons() {
     let Some(program) = process::program() else {
-        return skip("prometheus is not installed; run tests/peers/install.sh");
+        return navarch_testing::skip("prometheus is not installed; run tests/peers/install.sh");
     };
     let body = http("200 OK", METRICS)
         .replace("\r\nconnection", "\r\ncontent-type: text/plain; version=0.0.4\r\nconnection");

@@ -5,10 +5,7 @@
 
 mod cluster;
 
-use std::{
-    io::{self, Write as _},
-    time::Duration,
-};
+use std::time::Duration;
 
 use navarch_host::Clock;
 use navarch_scheduler::{
@@ -26,7 +23,7 @@ async fn client_works_against_real_api_server_with_shipped_rbac_rules() {
     let binaries = match Binaries::find() {
         Ok(binaries) => binaries,
         Err(why) => {
-            let _ = writeln!(io::stderr(), "SKIPPED: {why}");
+            navarch_testing::skip(&why);
             return;
         }
     };
