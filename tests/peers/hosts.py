@@ -120,7 +120,7 @@ class Host:
 
 
 class CrashPoints:
-    """The directory where replicas record the crash points they pass, and read the armed ones (src/leader/crash_point.rs)."""
+    """The directory where replicas record the crash points they pass, and read the armed ones (src/store/leader/crash_point.rs)."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         folder.mkdir()
