@@ -6,13 +6,13 @@ use std::{
 
 use navarch_cluster::Replica;
 use navarch_connect::listener::ListenerCounts;
-use navarch_fleet::{Node, NodeId};
+use navarch_fleet::{LogTime, Node, NodeId};
 use navarch_host::{Clock, Instant, Spawner};
 use navarch_proto::{
     api::{ControllerReport, NodeInfo},
-    fleet::{RequestKey, proposal::Kind},
+    fleet::{ProviderSpec, RequestKey, proposal::Kind},
 };
-use navarch_provider::CallCounts;
+use navarch_provider::{CallCounts, Provider};
 use navarch_scaling::Autoscalers;
 use navarch_store::{
     Author, Caller, Committed, FleetStore, View, backup::Outcomes, liveness::Liveness,
@@ -24,24 +24,27 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use uuid::Builder;
 
 use super::{
-    ProviderSource,
     auth::{
-        denied_calls::AuthFailures, failed_logins::AuthFailureDelay, principal::Principal,
-        warnings::SecuritySettings,
+        principal::Principal,
+        state::AuthState,
+        warnings::{SecuritySettings, warnings},
     },
-    deliveries::DeliveryRecorder,
+    dispatch::state::DispatchState,
     errors,
     metrics::{
-        call_series::CallSeries, exposition::Exposition, gpu_metrics::GpuMetricsCache,
-        health_series::HealthSeries, pool_history::PoolHistory,
+        disk::publish_vitals,
+        pool_history::{Sample, mean_utilization},
+        state::MetricsState,
     },
-    registration_limiter::RegistrationLimiter,
-    waiters::Waiters,
-    watchers::Watchers,
 };
 
 /// A callback that returns the latest report of each of the leader's controllers.
 pub type ControllerReports = Arc<dyn Fn() -> Vec<ControllerReport> + Send + Sync>;
+
+/// A callback that builds the client for a configured provider, or returns the reason it cannot be
+/// used.
+pub type ProviderSource =
+    Arc<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
 
 /// State shared by all API handlers.
 pub struct Api {
@@ -49,27 +52,15 @@ pub struct Api {
     replica: Replica,
     pub(super) liveness: Arc<Liveness>,
     pub(super) health_evaluator: navarch_health::HealthEvaluator,
-    pub(super) waiters: Arc<Waiters>,
-    pub(super) deliveries: DeliveryRecorder,
-    pub(super) register_pace: RegistrationLimiter,
-    pub(super) watchers: Arc<Watchers>,
+    pub(super) reports: ControllerReports,
+    pub(super) autoscalers: Autoscalers,
+    pub(super) providers: OnceLock<ProviderSource>,
+    pub(super) spawner: Arc<dyn Spawner>,
     /// Canceled when this replica closes its API port, so that long polls return early.
     pub(super) closing: CancellationToken,
-    pub(super) reports: ControllerReports,
-    pub(super) calls: CallSeries,
-    pub(super) health: HealthSeries,
-    pub(super) backups: Arc<Outcomes>,
-    pub(super) connections: Arc<ListenerCounts>,
-    pub(super) exposition: Exposition,
-    pub(super) autoscalers: Autoscalers,
-    pub(super) spawner: Arc<dyn Spawner>,
-    pub(super) security: OnceLock<SecuritySettings>,
-    pub(super) providers: OnceLock<ProviderSource>,
-    pub(super) refusals: AuthFailures,
-    pub(super) strangers: AuthFailureDelay,
-    pub(super) gpu_metrics_cache: GpuMetricsCache,
-    pub(super) provider_calls: Arc<CallCounts>,
-    pub(super) day: PoolHistory,
+    pub(super) auth: AuthState,
+    pub(super) dispatch: DispatchState,
+    pub(super) metrics: MetricsState,
 }
 
 /// The dependencies of an [`Api`].
@@ -95,50 +86,51 @@ pub struct ApiParts {
 impl Api {
     /// Creates the shared handler state from `parts`.
     pub fn new(parts: ApiParts) -> Arc<Self> {
-        let ApiParts { ledger: store, replica, liveness, reports, closing, .. } = parts;
         Arc::new(Self {
-            store,
-            replica,
-            liveness,
+            store: parts.ledger,
+            replica: parts.replica,
+            liveness: parts.liveness,
             health_evaluator: navarch_health::HealthEvaluator::default(),
-            waiters: Arc::default(),
-            deliveries: DeliveryRecorder::default(),
-            register_pace: RegistrationLimiter::default(),
-            watchers: Arc::default(),
-            closing,
-            reports,
-            calls: CallSeries::default(),
-            health: HealthSeries::default(),
-            backups: Arc::default(),
-            connections: parts.connections,
-            exposition: Exposition::default(),
+            reports: parts.reports,
             autoscalers: parts.autoscalers,
-            spawner: parts.spawner,
-            security: OnceLock::new(),
             providers: OnceLock::new(),
-            refusals: AuthFailures::default(),
-            strangers: AuthFailureDelay::default(),
-            gpu_metrics_cache: GpuMetricsCache::default(),
-            provider_calls: Arc::default(),
-            day: PoolHistory::default(),
+            spawner: parts.spawner,
+            closing: parts.closing,
+            auth: AuthState::default(),
+            dispatch: DispatchState::default(),
+            metrics: MetricsState::new(parts.connections),
         })
     }
 
     /// Sets the replica's security settings, from which the status derives warnings. Only the first
     /// call has an effect.
     pub fn set_security_settings(&self, security: SecuritySettings) {
-        let _ = self.security.set(security);
+        let _ = self.auth.settings.set(security);
     }
 
-    /// Returns whether authentication is disabled, which makes every caller an admin.
-    pub(super) fn is_open(&self) -> bool {
-        self.security.get().is_some_and(|security| security.open)
+    /// Returns one warning for each insecure setting and each token or certificate that expires
+    /// soon.
+    pub(super) fn security_warnings(&self) -> Vec<String> {
+        let settings = self.auth.settings.get().cloned().unwrap_or_default();
+        let now = LogTime::from_ms(self.store.log_time_ms());
+        let wall = Duration::from_millis(self.clock().wall_ms());
+        warnings(&settings, &self.store.view().fleet, now, wall)
+    }
+
+    /// Returns a pool's samples of the last day, ending with a current one.
+    pub(super) fn pool_history(&self, pool: &str) -> Vec<Option<Sample>> {
+        self.metrics.pool_history.of(&self.store.view().fleet, &self.liveness, pool)
+    }
+
+    /// Returns the current mean GPU utilization of a pool, in percent.
+    pub(super) fn pool_utilization(&self, pool: &str) -> Option<u8> {
+        mean_utilization(&self.store.view().fleet, &self.liveness, pool)
     }
 
     /// Returns the counters of provider calls.
     #[doc(hidden)]
     pub fn provider_calls(&self) -> Arc<CallCounts> {
-        Arc::clone(&self.provider_calls)
+        Arc::clone(&self.metrics.provider_calls)
     }
 
     /// Sets the source of provider clients for operator queries. Only the first call has an effect.
@@ -150,19 +142,20 @@ impl Api {
     /// Runs the API's background tasks until `stop` is canceled: waking command polls, recording
     /// deliveries and failed authentication, sampling pools, and publishing disk usage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let waiters = Arc::clone(&self.waiters).run(self.store.clone(), stop.clone());
-        let deliveries = self.deliveries.run(&self.store, &self.replica);
-        let deliveries = stop.run_until_cancelled(deliveries);
-        let refusals = stop.run_until_cancelled(self.refusals.run(&self));
-        let day = stop.run_until_cancelled(self.day.run(&self));
-        let vitals = stop.run_until_cancelled(super::metrics::disk::publish_vitals(&self));
-        tokio::join!(waiters, deliveries, refusals, day, vitals);
+        let Self { store, replica, liveness, auth, dispatch, metrics, .. } = &*self;
+        tokio::join!(
+            Arc::clone(&dispatch.waiters).run(store.clone(), stop.clone()),
+            stop.run_until_cancelled(dispatch.deliveries.run(store, replica)),
+            stop.run_until_cancelled(auth.failures.run(store, replica)),
+            stop.run_until_cancelled(metrics.pool_history.run(store, liveness, &metrics.gpus)),
+            stop.run_until_cancelled(publish_vitals(replica, store.clock(), &auth.settings)),
+        );
     }
 
     /// Returns this replica's backup results, which the backup controller updates.
     #[doc(hidden)]
     pub fn backups(&self) -> Arc<Outcomes> {
-        Arc::clone(&self.backups)
+        Arc::clone(&self.metrics.backups)
     }
 
     pub(super) fn clock(&self) -> &Clock {

@@ -5,8 +5,10 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::agent_author;
-use crate::call::{Answer, Call, require_node_id};
+use crate::{
+    auth::principal::agent_author,
+    call::{Answer, Call, require_node_id},
+};
 
 /// Records the result of a command. Idempotent.
 pub(crate) async fn ack_command(

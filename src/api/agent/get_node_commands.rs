@@ -4,8 +4,10 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::agent_author;
-use crate::call::{Answer, Call, require_node_id};
+use crate::{
+    auth::principal::agent_author,
+    call::{Answer, Call, require_node_id},
+};
 
 /// The legacy command poll. Returned commands count as acknowledged, which is committed before the
 /// response is sent.

@@ -7,8 +7,10 @@ use navarch_proto::{
 use navarch_store::liveness::interval_hint_ms;
 use tonic::Status;
 
-use super::agent_author;
-use crate::call::{Answer, Call, register_after, require_node_id};
+use crate::{
+    auth::principal::agent_author,
+    call::{Answer, Call, register_after, require_node_id},
+};
 
 /// Records a node's heartbeat in memory. Writes to the log only if the node was marked as lost.
 pub(crate) async fn heartbeat(
@@ -24,7 +26,11 @@ pub(crate) async fn heartbeat(
             call.api.liveness.record_unregistered(&request.node_id);
         }
         let rate = view.fleet.settings().max_registrations_per_second;
-        let wait = call.api.register_pace.turn(&request.node_id, call.api.clock().now(), rate);
+        let wait = call.api.dispatch.registration_limiter.turn(
+            &request.node_id,
+            call.api.clock().now(),
+            rate,
+        );
         return Err(register_after(&request.node_id, wait));
     };
     let now_ms = match &request.timestamp {
@@ -35,7 +41,7 @@ pub(crate) async fn heartbeat(
     let sender = (node.number, call.context.knows_one_replica);
     call.api.liveness.record_heartbeat_from(sender, now_ms, request.metrics.as_ref(), hint_ms);
     if let Some(metrics) = &request.metrics {
-        call.api.gpu_metrics_cache.note(node.number, now_ms, metrics);
+        call.api.metrics.gpus.note(node.number, now_ms, metrics);
     }
     let mut index = view.index;
     if node.is_lost() {

@@ -30,8 +30,3 @@ pub(super) use self::{
     renew_node::renew_node,
     report_health::report_health,
 };
-
-/// Returns the author under which an agent's call appears in the event log.
-pub(super) fn agent_author(node_id: &str) -> navarch_store::Author {
-    navarch_store::Author::caller(format!("agent:{node_id}"))
-}

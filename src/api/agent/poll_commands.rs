@@ -27,7 +27,7 @@ pub(crate) async fn poll_commands(
     // This replica may lag, so it catches up first. Otherwise it could miss a node or command that
     // another replica has confirmed.
     call.view().await?;
-    let waiter = call.api.waiters.enter(&request.node_id);
+    let waiter = call.api.dispatch.waiters.enter(&request.node_id);
     loop {
         // The wakeup is enabled before checking for commands, so that no command is missed.
         let mut woken = std::pin::pin!(waiter.woken());
@@ -37,7 +37,7 @@ pub(crate) async fn poll_commands(
         if !answer.message.commands.is_empty() {
             let queued = view.fleet.commands_for_agent(&request.node_id);
             let queued = queued.filter(|command| command.state == CommandState::Queued);
-            call.api.deliveries.note(&request.node_id, queued.map(|command| &command.id));
+            call.api.dispatch.deliveries.note(&request.node_id, queued.map(|command| &command.id));
             return Ok(answer);
         }
         tokio::select! {

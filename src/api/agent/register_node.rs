@@ -6,9 +6,12 @@ use navarch_proto::{
 use navarch_store::liveness::interval_hint_ms;
 use tonic::Status;
 
-use super::{agent_author, duplicate_node, gpu_driver};
+use super::{duplicate_node, gpu_driver};
 use crate::{
-    auth::{join_proof, principal::Principal},
+    auth::{
+        join_proof,
+        principal::{Principal, agent_author},
+    },
     call::{Answer, Call, require_node_id},
 };
 

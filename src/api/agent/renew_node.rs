@@ -4,9 +4,8 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::agent_author;
 use crate::{
-    auth::principal::Principal,
+    auth::principal::{Principal, agent_author},
     call::{Answer, Call, require_node_id},
 };
 

@@ -7,8 +7,9 @@ use navarch_proto::{
 use navarch_store::{Committed, ProposeError};
 use tonic::Status;
 
-use super::{agent_author, gpu_driver};
+use super::gpu_driver;
 use crate::{
+    auth::principal::agent_author,
     call::{Answer, Call, require_node_id, unknown_node},
     errors,
 };
@@ -32,7 +33,7 @@ pub(crate) async fn report_health(
             call.api.store.propose(Kind::RecordVerdict(proposal), &author, call.context.deadline);
         match proposed.await {
             Ok(committed) => {
-                call.api.health.judged(&verdict);
+                call.api.metrics.health.judged(&verdict);
                 let committed = recover(&call, &request).await.unwrap_or(committed);
                 let node_status = committed.accepted.node_status;
                 let message = ReportHealthResponse { acknowledged: true, node_status };

@@ -156,7 +156,7 @@ impl CallAuthorizer for TokenAuthorizer {
     fn admit(&self, parts: &mut Parts) -> Result<(), Status> {
         let admitted = self.admit_call(parts);
         if let Err(status) = &admitted {
-            self.api.calls.refused(parts.uri.path(), status.code());
+            self.api.metrics.calls.refused(routes::method_name(parts.uri.path()), status.code());
             self.note_refusal(parts, status);
         }
         admitted
@@ -165,7 +165,7 @@ impl CallAuthorizer for TokenAuthorizer {
     fn delay(&self, parts: &Parts, status: &Status) -> Duration {
         match parts.extensions.get::<ClientAddress>() {
             Some(from) if is_unknown_token(status) => {
-                self.api.strangers.delay(from.0, self.api.clock().now())
+                self.api.auth.failure_delay.delay(from.0, self.api.clock().now())
             }
             _ => Duration::ZERO,
         }
@@ -291,7 +291,7 @@ impl TokenAuthorizer {
     fn note_refusal(&self, parts: &Parts, status: &Status) {
         if is_unknown_token(status) {
             let from = parts.extensions.get::<ClientAddress>();
-            self.api.refusals.note(from.map(|address| address.0));
+            self.api.auth.failures.note(from.map(|address| address.0));
         }
     }
 

@@ -8,13 +8,14 @@ use std::{
     time::Duration,
 };
 
+use navarch_cluster::Replica;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration, proposal::Kind},
     peer::RelayedCall,
 };
 use navarch_store::{Author, FleetStore};
 
-use crate::{call::Api, dispatch::propose_at_leader::tell_leader};
+use crate::dispatch::propose_at_leader::send_to_leader;
 
 /// The internal path that followers use to report failures to the leader. It is not part of a
 /// public service.
@@ -50,17 +51,17 @@ impl AuthFailures {
     }
 
     /// Reports the failures in the event log once an hour. Never returns.
-    pub(crate) async fn run(&self, api: &Api) {
+    pub(crate) async fn run(&self, store: &FleetStore, replica: &Replica) {
         loop {
-            api.clock().sleep(INTERVAL).await;
+            store.clock().sleep(INTERVAL).await;
             let counts =
                 std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
-            if counts.total == 0 || api.store.view().fleet.level() == 0 {
+            if counts.total == 0 || store.view().fleet.level() == 0 {
                 continue;
             }
             let reason = counts.summary();
             tracing::warn!(reason, "calls failed authentication");
-            if let Err(error) = report(api, reason).await {
+            if let Err(error) = report(store, replica, reason).await {
                 tracing::warn!(error, "failed to record authentication failures in the event log");
             }
         }
@@ -78,15 +79,14 @@ impl Counts {
     }
 }
 
-async fn report(api: &Api, reason: String) -> Result<(), String> {
-    let replica = api.replica().status().name;
+async fn report(store: &FleetStore, replica: &Replica, reason: String) -> Result<(), String> {
     let action = AdministrativeAction::CallsRefused.into();
-    let record = RecordAdministration { action, replica, reason };
-    if api.store.leadership_state().session().is_some() {
-        return propose(&api.store, record, RECORD_TIMEOUT).await;
+    let record = RecordAdministration { action, replica: replica.status().name, reason };
+    if store.leadership_state().session().is_some() {
+        return propose(store, record, RECORD_TIMEOUT).await;
     }
     let call = RelayedCall { path: PATH.to_owned(), ..RelayedCall::default() };
-    tell_leader(api.replica(), call, &record, api.clock().now() + RECORD_TIMEOUT).await
+    send_to_leader(replica, call, &record, store.clock().now() + RECORD_TIMEOUT).await
 }
 
 /// Proposes the report of authentication failures. Must be called on the leader.
@@ -107,13 +107,13 @@ mod tests {
 
     #[test]
     fn report_lists_top_addresses_and_memory_is_bounded() {
-        let refusals = AuthFailures::default();
+        let failures = AuthFailures::default();
         for number in 0..5_000_u32 {
-            refusals.note(Some(IpAddr::from(number.to_be_bytes())));
-            refusals.note(Some(IpAddr::from([0, 0, 0, 7])));
+            failures.note(Some(IpAddr::from(number.to_be_bytes())));
+            failures.note(Some(IpAddr::from([0, 0, 0, 7])));
         }
-        refusals.note(None);
-        let counts = refusals.0.into_inner().unwrap();
+        failures.note(None);
+        let counts = failures.0.into_inner().unwrap();
         assert_eq!(counts.by_address.len(), MAX_ADDRESSES);
         let summary = counts.summary();
         assert!(

@@ -6,4 +6,5 @@ pub(crate) mod failed_logins;
 pub(crate) mod join_proof;
 pub(crate) mod principal;
 pub(crate) mod scope;
+pub(crate) mod state;
 pub(crate) mod warnings;

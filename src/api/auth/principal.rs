@@ -3,6 +3,7 @@ use std::sync::Arc;
 use navarch_fleet::{FleetState, LogTime, Scope, Token};
 use navarch_proto::api::TokenRole;
 use navarch_provider::join_key::JoinKey;
+use navarch_store::Author;
 use percent_encoding::percent_decode_str;
 use subtle::ConstantTimeEq as _;
 use tonic::Status;
@@ -19,6 +20,11 @@ const NODE: &str = "node:";
 const MACHINE: &str = "machine:";
 /// The actor prefix of callers that use a replica's local admin token.
 const LOCAL: &str = "local:";
+
+/// Returns the author under which an agent's call appears in the event log.
+pub(crate) fn agent_author(node_id: &str) -> Author {
+    Author::caller(format!("agent:{node_id}"))
+}
 
 /// An authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -12,8 +12,6 @@ use std::{
 use navarch_fleet::{FleetState, LogTime};
 use x509_parser::pem::Pem;
 
-use crate::call::Api;
-
 /// How long before a token expires the status starts to warn.
 const TOKEN_WARNING_MS: u64 = 14 * DAY_MS;
 const CERTIFICATE_WARNING_MS: u64 = 90 * DAY_MS;
@@ -66,29 +64,15 @@ impl CertificateProblems {
     }
 }
 
-impl Api {
+impl SecuritySettings {
     /// Returns the expiry time of each port's certificate, in seconds since the Unix epoch.
-    pub(crate) fn certificate_ends(&self) -> Vec<(&'static str, i64)> {
-        let certificates =
-            self.security.get().map(|security| &security.certificates).into_iter().flatten();
-        certificates.filter_map(|(port, path)| Some((*port, expiry_of(path)?))).collect()
-    }
-
-    /// Returns one warning for each insecure setting and each token or certificate that expires
-    /// soon.
-    pub(crate) fn weaknesses(&self) -> Vec<String> {
-        let security = self.security.get().cloned().unwrap_or_default();
-        let now = LogTime::from_ms(self.store.log_time_ms());
-        weaknesses(
-            &security,
-            &self.store.view().fleet,
-            now,
-            Duration::from_millis(self.clock().wall_ms()),
-        )
+    pub(crate) fn certificate_expiries(&self) -> impl Iterator<Item = (&'static str, i64)> {
+        self.certificates.iter().filter_map(|(port, path)| Some((*port, expiry_of(path)?)))
     }
 }
 
-fn weaknesses(
+/// Returns one warning for each insecure setting and each token or certificate that expires soon.
+pub(crate) fn warnings(
     security: &SecuritySettings,
     fleet: &FleetState,
     now: LogTime,

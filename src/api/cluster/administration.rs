@@ -13,7 +13,7 @@ use tonic::Status;
 
 use crate::{
     call::{Call, CallContext},
-    dispatch::propose_at_leader::tell_leader,
+    dispatch::propose_at_leader::send_to_leader,
 };
 
 /// The internal path that followers use to report actions to the leader. It is not part of a public
@@ -61,7 +61,7 @@ async fn relay(call: &Call, record: &RecordAdministration, level: u32) -> Result
         ..RelayedCall::default()
     };
     let deadline = call.api.clock().now() + RECORD_TIMEOUT;
-    tell_leader(call.api.replica(), relayed, record, deadline).await
+    send_to_leader(call.api.replica(), relayed, record, deadline).await
 }
 
 /// Proposes the record of an administrative action. Must be called on the leader.

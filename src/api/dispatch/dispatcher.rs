@@ -100,7 +100,8 @@ impl Inner {
         let (uri, started) = (parts.uri.clone(), self.api.clock().now());
         let answer = self.dispatch(route, (parts.uri, frame), context).await;
         let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        self.api.calls.ended(uri.path(), code, self.api.clock().now().since(started));
+        let took = self.api.clock().now().since(started);
+        self.api.metrics.calls.ended(routes::method_name(uri.path()), code, took);
         answer
     }
 

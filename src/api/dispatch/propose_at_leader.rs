@@ -10,7 +10,7 @@ use tonic::Code;
 
 /// Sends a short internal `message` to the leader to be recorded in the log. On error, the message
 /// may not have been recorded.
-pub(crate) async fn tell_leader(
+pub(crate) async fn send_to_leader(
     replica: &Replica,
     call: RelayedCall,
     message: &impl Message,

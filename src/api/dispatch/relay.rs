@@ -16,6 +16,7 @@ use prost::Message as _;
 use tonic::{Code, Status};
 
 use super::{
+    deliveries,
     handler::{Handler, UnaryResponse},
     routes::{self, RouteTarget},
 };
@@ -23,7 +24,6 @@ use crate::{
     auth::{denied_calls, principal::Principal},
     call::{Api, Call, CallContext, Consistency},
     cluster::administration,
-    deliveries,
     errors::take_effect,
 };
 

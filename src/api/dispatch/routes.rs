@@ -180,6 +180,11 @@ pub(crate) fn find(path: &str) -> Option<Route> {
     }
 }
 
+/// Returns the name of the method at `path`, or `None` if it is not a Navarch method.
+pub(crate) fn method_name(path: &str) -> Option<&str> {
+    path.rsplit('/').next().filter(|_| find(path).is_some())
+}
+
 fn control_plane_route(method: &str) -> Option<Route> {
     Some(match method {
         "RegisterNode" => at(Leader, unary!(agent::register_node)).for_new_nodes(),
@@ -296,5 +301,11 @@ mod tests {
             assert!(find(&path).is_some(), "{path} has no route");
         }
         assert!(find("/grpc.health.v1.Health/Check").is_none());
+    }
+
+    #[test]
+    fn only_navarch_methods_have_a_name() {
+        assert_eq!(method_name("/navarch.ControlPlaneService/GetNode"), Some("GetNode"));
+        assert_eq!((method_name("/a"), method_name("/b/GetNode")), (None, None));
     }
 }

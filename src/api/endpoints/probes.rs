@@ -64,6 +64,6 @@ async fn expose(State(api): State<Arc<Api>>) -> impl IntoResponse {
         let api = Arc::clone(&api);
         move || registry::expose(&api)
     };
-    let text = api.exposition.text(api.clock(), &*api.spawner, make).await;
+    let text = api.metrics.exposition.text(api.clock(), &*api.spawner, make).await;
     ([(header::CONTENT_TYPE, OPEN_METRICS)], text)
 }

@@ -8,8 +8,6 @@ use prometheus_client::{
 };
 use tonic::Code;
 
-use crate::dispatch::routes;
-
 /// Upper bounds of the latency buckets in seconds. They range from an in-memory read to the longest
 /// poll.
 const BUCKETS: [f64; 15] =
@@ -41,15 +39,15 @@ impl Default for CallSeries {
 
 impl CallSeries {
     /// Records the status code and latency of a call that was dispatched to a Navarch method.
-    pub(crate) fn ended(&self, path: &str, code: Code, took: Duration) {
-        let method = method(path);
+    pub(crate) fn ended(&self, method: Option<&str>, code: Code, took: Duration) {
+        let method = label(method);
         self.count(method.clone(), code);
         self.seconds.get_or_create(&MethodLabels { method }).observe(took.as_secs_f64());
     }
 
     /// Counts a call that was rejected before dispatch.
-    pub(crate) fn refused(&self, path: &str, code: Code) {
-        self.count(method(path), code);
+    pub(crate) fn refused(&self, method: Option<&str>, code: Code) {
+        self.count(label(method), code);
     }
 
     fn count(&self, method: String, code: Code) {
@@ -66,11 +64,10 @@ impl CallSeries {
     }
 }
 
-/// Returns the method label for `path`. Unknown paths share the label `other`, so that callers
+/// Returns the label for a method name. Unknown methods share the label `other`, so that callers
 /// cannot create unlimited series.
-fn method(path: &str) -> String {
-    let name = path.rsplit('/').next().filter(|_| routes::find(path).is_some());
-    name.unwrap_or("other").to_owned()
+fn label(method: Option<&str>) -> String {
+    method.unwrap_or("other").to_owned()
 }
 
 #[cfg(test)]
@@ -82,11 +79,11 @@ mod tests {
     #[test]
     fn calls_are_counted_by_method_and_code() {
         let series = CallSeries::default();
-        let path = "/navarch.ControlPlaneService/GetNode";
-        series.ended(path, Code::Ok, Duration::from_millis(3));
-        series.ended(path, Code::NotFound, Duration::from_millis(3));
-        series.refused("/a", Code::Unauthenticated);
-        series.refused("/b", Code::Unauthenticated);
+        let method = Some("GetNode");
+        series.ended(method, Code::Ok, Duration::from_millis(3));
+        series.ended(method, Code::NotFound, Duration::from_millis(3));
+        series.refused(None, Code::Unauthenticated);
+        series.refused(None, Code::Unauthenticated);
         let mut registry = Registry::with_prefix("navarch");
         series.register(&mut registry);
         let mut text = String::new();

@@ -1,11 +1,12 @@
 //! Measures the disk of the data directory and reports its usage to the other replicas.
 
-use std::time::Duration;
+use std::{path::Path, sync::OnceLock, time::Duration};
 
-use navarch_cluster::Vitals;
+use navarch_cluster::{Replica, Vitals};
+use navarch_host::Clock;
 use rustix::fs::statvfs;
 
-use crate::call::Api;
+use crate::auth::warnings::SecuritySettings;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Space {
@@ -13,10 +14,9 @@ pub(crate) struct Space {
     pub(crate) size_bytes: u64,
 }
 
-/// Returns the free and total space of the data disk, or `None` if no data directory is set or
-/// `statvfs` fails.
-pub(crate) fn space(api: &Api) -> Option<Space> {
-    let disk = statvfs(api.security.get()?.data_dir.as_path()).ok()?;
+/// Returns the free and total space of the data disk, or `None` if `statvfs` fails.
+pub(crate) fn space(data_dir: &Path) -> Option<Space> {
+    let disk = statvfs(data_dir).ok()?;
     Some(Space {
         free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
         size_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
@@ -25,16 +25,23 @@ pub(crate) fn space(api: &Api) -> Option<Space> {
 
 /// Periodically publishes this replica's disk usage and certificate expiry to the other replicas.
 /// Never returns.
-pub(crate) async fn publish_vitals(api: &Api) {
+pub(crate) async fn publish_vitals(
+    replica: &Replica,
+    clock: &Clock,
+    settings: &OnceLock<SecuritySettings>,
+) {
     /// Matches the interval at which replicas poll each other.
     const INTERVAL: Duration = Duration::from_secs(5);
     loop {
-        let disk = space(api);
-        api.replica().set_vitals(Vitals {
+        let settings = settings.get();
+        let disk = settings.and_then(|settings| space(&settings.data_dir));
+        let expiries = settings.into_iter().flat_map(SecuritySettings::certificate_expiries);
+        let certificate_ends = expiries.map(|(_, at)| at).min().unwrap_or(0);
+        replica.set_vitals(Vitals {
             disk_free_bytes: disk.map_or(0, |disk| disk.free_bytes),
             disk_size_bytes: disk.map_or(0, |disk| disk.size_bytes),
-            certificate_ends: api.certificate_ends().iter().map(|(_, end)| *end).min().unwrap_or(0),
+            certificate_ends,
         });
-        api.clock().sleep(INTERVAL).await;
+        clock.sleep(INTERVAL).await;
     }
 }

@@ -11,8 +11,8 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{disk, pool_history::busy};
-use crate::call::Api;
+use super::disk;
+use crate::{auth::warnings::SecuritySettings, call::Api};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Pool {
@@ -46,7 +46,8 @@ type Real<L> = Family<L, Gauge<f64, AtomicU64>>;
 
 /// Registers the metrics that every replica exports about itself.
 pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
-    if let Some(space) = disk::space(api) {
+    let settings = api.auth.settings.get();
+    if let Some(space) = settings.and_then(|settings| disk::space(&settings.data_dir)) {
         let sizes = [
             (
                 "disk_free_bytes",
@@ -66,13 +67,13 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
         }
     }
     let ends = Family::<Port, Gauge>::default();
-    for (port, at_s) in api.certificate_ends() {
+    for (port, at_s) in settings.into_iter().flat_map(SecuritySettings::certificate_expiries) {
         ends.get_or_create(&Port { port }).set(at_s);
     }
     let help = "Expiry time of a port's TLS certificate, in seconds since the Unix epoch";
     registry.register("certificate_expiry_timestamp_seconds", help, ends);
     let calls = Family::<Call, Counter>::default();
-    for ((provider, result), count) in api.provider_calls.all() {
+    for ((provider, result), count) in api.metrics.provider_calls.all() {
         calls.get_or_create(&Call { provider, result }).inc_by(count);
     }
     let help = "Provider API calls since this replica started, by result";
@@ -86,7 +87,7 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
     let held = Family::<Held, Gauge>::default();
     for pool in view.fleet.pools() {
         let name = pool.name.to_string();
-        if let Some(busy) = busy(api, &name) {
+        if let Some(busy) = api.pool_utilization(&name) {
             utilization.get_or_create(&Pool { pool: name.clone() }).set(f64::from(busy) / 100.0);
         }
         if !pool.held_reason.is_empty() {

@@ -9,3 +9,4 @@ pub(crate) mod gpu_metrics;
 pub(crate) mod health_series;
 pub(crate) mod pool_history;
 pub(crate) mod registry;
+pub(crate) mod state;

@@ -7,9 +7,10 @@ use std::{
     time::Duration,
 };
 
-use navarch_fleet::Pool;
+use navarch_fleet::{FleetState, Pool};
+use navarch_store::{FleetStore, liveness::Liveness};
 
-use crate::call::Api;
+use super::gpu_metrics::GpuMetricsCache;
 
 /// The number of samples per day.
 pub(crate) const SAMPLES: usize = 288;
@@ -31,8 +32,13 @@ pub(crate) struct PoolHistory(Mutex<BTreeMap<String, VecDeque<Sample>>>);
 impl PoolHistory {
     /// Returns a pool's last day, ending with a current sample. The result always has `SAMPLES`
     /// slots and is padded with `None` at the start.
-    pub(crate) fn of(&self, api: &Api, pool: &str) -> Vec<Option<Sample>> {
-        let now = api.store.view().fleet.pool(pool).map(|pool| sample(api, pool));
+    pub(crate) fn of(
+        &self,
+        fleet: &FleetState,
+        liveness: &Liveness,
+        pool: &str,
+    ) -> Vec<Option<Sample>> {
+        let now = fleet.pool(pool).map(|pool| sample(fleet, liveness, pool));
         let pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let known = pools.get(pool).into_iter().flatten().copied().chain(now).map(Some);
         let mut known: Vec<_> = known.collect();
@@ -41,21 +47,25 @@ impl PoolHistory {
         missing.chain(known).collect()
     }
 
-    /// Samples all pools periodically. Never returns.
-    pub(crate) async fn run(&self, api: &Api) {
+    /// Periodically samples all pools and evicts deleted nodes from `gpus`. Never returns.
+    pub(crate) async fn run(
+        &self,
+        store: &FleetStore,
+        liveness: &Liveness,
+        gpus: &GpuMetricsCache,
+    ) {
         loop {
-            self.take(api);
-            api.clock().sleep(INTERVAL).await;
+            self.take(&store.view().fleet, liveness, gpus);
+            store.clock().sleep(INTERVAL).await;
         }
     }
 
-    fn take(&self, api: &Api) {
-        let fleet = api.store.view().fleet;
-        api.gpu_metrics_cache.forget_gone(&fleet);
+    fn take(&self, fleet: &FleetState, liveness: &Liveness, gpus: &GpuMetricsCache) {
+        gpus.forget_gone(fleet);
         let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         pools.retain(|name, _| fleet.pool(name).is_some());
         for pool in fleet.pools() {
-            let sample = sample(api, pool);
+            let sample = sample(fleet, liveness, pool);
             let samples = pools.entry(pool.name.to_string()).or_default();
             if samples.len() == SAMPLES {
                 samples.pop_front();
@@ -65,19 +75,18 @@ impl PoolHistory {
     }
 }
 
-fn sample(api: &Api, pool: &Pool) -> Sample {
+fn sample(fleet: &FleetState, liveness: &Liveness, pool: &Pool) -> Sample {
     let name = pool.name.as_str();
-    let size = api.store.view().fleet.pool_counts(name).size();
-    Sample { target: pool.target, size, busy: busy(api, name) }
+    let size = fleet.pool_counts(name).size();
+    Sample { target: pool.target, size, busy: mean_utilization(fleet, liveness, name) }
 }
 
 /// Returns the current mean GPU utilization of a pool, in percent.
-pub(crate) fn busy(api: &Api, pool: &str) -> Option<u8> {
-    let fleet = api.store.view().fleet;
+pub(crate) fn mean_utilization(fleet: &FleetState, liveness: &Liveness, pool: &str) -> Option<u8> {
     let reported = fleet
         .nodes_in_pool(pool)
         .filter(|node| !node.is_gone())
-        .filter_map(|node| api.liveness.last_seen(&fleet, node.number)?.utilization);
+        .filter_map(|node| liveness.last_seen(fleet, node.number)?.utilization);
     let (sum, count) =
         reported.fold((0_u64, 0_u64), |(sum, count), one| (sum + u64::from(one), count + 1));
     u8::try_from(sum.checked_div(count)?).ok()

@@ -66,16 +66,17 @@ pub(crate) fn expose(api: &Api) -> String {
     replica_series(&mut registry, api, &view);
     voter_series(&mut registry, api);
     connection_series(&mut registry, api);
-    api.calls.register(&mut registry);
-    api.health.register(&mut registry);
-    backup_series::register(&mut registry, &api.backups, &view);
+    api.metrics.calls.register(&mut registry);
+    api.metrics.health.register(&mut registry);
+    backup_series::register(&mut registry, &api.metrics.backups, &view);
     fleet_series::of_replica(&mut registry, api);
     let usable = u64::from(api.health_evaluator.problem(&view.fleet).is_none());
     let help = "1 if the health policy compiles on this replica; if 0, health events are treated as \
          degraded";
     gauge(&mut registry, "health_policy_usable", help, usable);
     if let LeadershipState::Leading { .. } = api.store.leadership_state() {
-        let is_anonymous = api.security.get().is_some_and(|security| security.metrics_anonymous);
+        let is_anonymous =
+            api.auth.settings.get().is_some_and(|security| security.metrics_anonymous);
         fleet_series(&mut registry, &view, !is_anonymous);
         pool_series(&mut registry, &view);
         breaker_series(&mut registry, &view, LogTime::from_ms(api.store.log_time_ms()));
@@ -188,7 +189,7 @@ fn voter_series(registry: &mut Registry, api: &Api) {
 }
 
 fn connection_series(registry: &mut Registry, api: &Api) {
-    let connections = &api.connections;
+    let connections = &api.metrics.connections;
     let open = "Open client connections";
     gauge(registry, "connections_open", open, connections.open() as u64);
     let accepted = "Client connections accepted since this replica started";

@@ -7,9 +7,9 @@ use crate::call::Api;
 
 /// Returns the status of scheduled backups, or `None` if no backup has been attempted.
 pub(super) fn backup_status(api: &Api, fleet: &FleetState) -> Option<BackupStatus> {
-    let last = api.backups.newest(fleet);
+    let last = api.metrics.backups.newest(fleet);
     let leads = api.store.leadership_state().session().is_some();
-    let failing = api.backups.failing().filter(|_| leads);
+    let failing = api.metrics.backups.failing().filter(|_| leads);
     if last.is_none() && failing.is_none() {
         return None;
     }

@@ -62,7 +62,7 @@ pub(crate) async fn get_fleet_status(
         level: fleet.level(),
         backup: backup_status(&call.api, fleet).filter(|_| sees_all),
         superseded: fleet.superseded().unwrap_or_default(),
-        weaknesses: if sees_all { call.api.weaknesses() } else { Vec::new() },
+        weaknesses: if sees_all { call.api.security_warnings() } else { Vec::new() },
         duplicate_node_ids: call
             .api
             .liveness

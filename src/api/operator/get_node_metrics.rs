@@ -14,7 +14,7 @@ pub(crate) async fn get_node_metrics(
     let Some(node) = view.fleet.node(&request.node_id) else {
         return Err(Status::not_found(format!("node {} is not registered", request.node_id)));
     };
-    let known = call.api.gpu_metrics_cache.of(node.number);
+    let known = call.api.metrics.gpus.of(node.number);
     let message = match known {
         None => GetNodeMetricsResponse::default(),
         Some((at_ms, gpu_metrics)) => GetNodeMetricsResponse {

@@ -32,8 +32,6 @@ mod terminate_instance;
 mod tokens;
 mod watch_events;
 
-#[doc(hidden)]
-pub use self::providers::ProviderSource;
 pub(super) use self::{
     adopt_instance::adopt_instance,
     apply_fleet::apply_fleet,

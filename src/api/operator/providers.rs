@@ -3,23 +3,15 @@
 use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::FleetState;
-use navarch_proto::{
-    api::{
-        CheckProviderRequest, CheckProviderResponse, InstanceTypeInfo, ListInstanceTypesRequest,
-        ListInstanceTypesResponse, ProviderCheck,
-    },
-    fleet::ProviderSpec,
+use navarch_proto::api::{
+    CheckProviderRequest, CheckProviderResponse, InstanceTypeInfo, ListInstanceTypesRequest,
+    ListInstanceTypesResponse, ProviderCheck,
 };
 use navarch_provider::{InstanceType, Provider, ProviderError, labels};
 use tonic::Status;
 
 use super::adopt_mode::cluster_id;
 use crate::call::{Answer, Call};
-
-/// A callback that builds the client for a configured provider, or returns the reason it cannot be
-/// used.
-pub type ProviderSource =
-    Arc<dyn Fn(&ProviderSpec) -> Result<Arc<dyn Provider>, String> + Send + Sync>;
 
 /// The timeout for a provider call made on behalf of an operator.
 const PROVIDER_TIMEOUT: Duration = Duration::from_secs(25);

@@ -13,7 +13,7 @@ use super::list_events::{EventFilter, check_happened, check_kept};
 use crate::{
     auth::principal::Principal,
     call::{Call, Consistency},
-    watchers::{MAX_CHUNK_EVENTS, MIN_POLL_INTERVAL, WatcherGuard, Watchers, framed},
+    dispatch::watchers::{MAX_CHUNK_EVENTS, MIN_POLL_INTERVAL, WatcherGuard, Watchers, framed},
 };
 
 /// Streams the event log as chunks of gRPC frames. The event log is replicated, so a watch can
@@ -75,8 +75,8 @@ where
     }
     let watch = Watch {
         views: call.api.store.paced_views(MIN_POLL_INTERVAL),
-        watchers: Arc::clone(&call.api.watchers),
-        _guard: call.api.watchers.enter(),
+        watchers: Arc::clone(&call.api.dispatch.watchers),
+        _guard: call.api.dispatch.watchers.enter(),
         seen: since,
         known: view.fleet.last_event_index(),
         wanted: EventFilter {
@@ -88,7 +88,7 @@ where
             times: (None, None),
         },
         principal: call.context.principal.clone(),
-        not_before: call.api.watchers.charge(0, call.api.clock().now()),
+        not_before: call.api.dispatch.watchers.charge(0, call.api.clock().now()),
         clock: call.api.clock().clone(),
     };
     let taken = futures::stream::unfold(Some(watch), move |watch| {

@@ -13,7 +13,6 @@ use super::{
     replicas::{leadership, redundancy_line},
     square::{Square, band, is_booting, unit},
 };
-use crate::metrics::pool_history::busy;
 
 /// The query parameters of the fleet page.
 #[derive(Debug, Default, Deserialize)]
@@ -214,9 +213,9 @@ fn one_pool(ctx: &PageContext, pool: &Pool, (params, unit): (&FleetParams, usize
             }
             div class="day" {
                 p { "last 24 hours" }
-                (chart(&ctx.api.day.of(&ctx.api, name), false))
+                (chart(&ctx.api.pool_history(name), false))
                 p class="sums" {
-                    span { @match busy(&ctx.api, name) {
+                    span { @match ctx.api.pool_utilization(name) {
                         Some(busy) => { b { (busy) " %" } " utilization" },
                         None => span class="faint" { "utilization not reported" },
                     } }

@@ -106,7 +106,7 @@ pub(super) fn page(ctx: &PageContext, (title, current): (&str, &str), main: &Mar
         let is_current = (path == current).then_some("page");
         html! { a href=(path) aria-current=[is_current] { (name) } }
     };
-    let can_sign_out = !matches!(ctx.principal, Principal::Operator) || !ctx.api.is_open();
+    let can_sign_out = !matches!(ctx.principal, Principal::Operator) || !ctx.api.auth.is_open();
     let (_, time, whole) = super::format::date_and_time(&ctx.now.to_timestamp());
     let cluster = status.cluster_id.unwrap_or_default();
     html! {

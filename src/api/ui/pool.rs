@@ -41,7 +41,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
                 }
                 section class="card" id="day" data-live {
                     header { h2 { "Last 24 hours" } span { "size and target" } }
-                    div class="pair" { figure { (chart(&ctx.api.day.of(&ctx.api, name), true)) } figure { (utilization(ctx, name)) } }
+                    div class="pair" { figure { (chart(&ctx.api.pool_history(name), true)) } figure { (utilization(ctx, name)) } }
                 }
                 section class="card" id="news" data-live {
                     header { h2 { "Recent events" } span { "for this pool" } }
@@ -57,11 +57,11 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
 
 fn utilization(ctx: &PageContext, name: &str) -> Markup {
     html! {
-        figcaption { span { "GPU utilization" } b { @match crate::metrics::pool_history::busy(&ctx.api, name) {
+        figcaption { span { "GPU utilization" } b { @match ctx.api.pool_utilization(name) {
             Some(busy) => { (busy) " %" },
             None => "not reported",
         } } }
-        (bar(crate::metrics::pool_history::busy(&ctx.api, name).map_or(0, u32::from)))
+        (bar(ctx.api.pool_utilization(name).map_or(0, u32::from)))
     }
 }
 

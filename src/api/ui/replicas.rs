@@ -123,7 +123,8 @@ fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Ma
 
 /// Renders the security warnings. Only callers with fleet-wide scope see them.
 fn weaknesses(ctx: &PageContext) -> Markup {
-    let weak = if ctx.principal.scope().is_all() { ctx.api.weaknesses() } else { Vec::new() };
+    let weak =
+        if ctx.principal.scope().is_all() { ctx.api.security_warnings() } else { Vec::new() };
     html! {
         @if !weak.is_empty() {
             section class="card" {

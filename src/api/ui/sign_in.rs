@@ -68,10 +68,10 @@ pub(super) async fn enter(
         }
         Err(status) => {
             let from = from.map(|Extension(ClientAddress(address))| address);
-            ui.api.refusals.note(from);
+            ui.api.auth.failures.note(from);
             if let Some(from) = from {
                 let clock = ui.api.clock();
-                clock.sleep(ui.api.strangers.delay(from, clock.now())).await;
+                clock.sleep(ui.api.auth.failure_delay.delay(from, clock.now())).await;
             }
             (StatusCode::FORBIDDEN, form(&entry.to, status.message())).into_response()
         }

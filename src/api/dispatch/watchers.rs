@@ -16,12 +16,12 @@ use tonic::Status;
 /// The number of encoded chunks that are cached. Watchers that keep up need only the latest few.
 const CACHED_CHUNKS: usize = 16;
 /// The maximum number of events in a chunk.
-pub(super) const MAX_CHUNK_EVENTS: usize = 1_000;
+pub(crate) const MAX_CHUNK_EVENTS: usize = 1_000;
 const CHUNK_BYTES: usize = 256 * 1024;
 /// The minimum interval between a watcher's polls of the event log. The interval grows with the
 /// number of watchers: a few get events almost immediately, and a thousand poll ten times per
 /// second, which leaves CPU for writes.
-pub(super) const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const INTERVAL_PER_WATCHER: Duration = Duration::from_micros(100);
 /// The total send rate for all watchers of this replica, about 130,000 events per second. Above it,
 /// watchers lag, up to the event log's retention. Without a limit, a thousand watchers of a busy
@@ -34,7 +34,7 @@ const BURST: Duration = Duration::from_secs(1);
 
 /// The chunk cache and rate limit shared by all event log watchers on this replica.
 #[derive(Default)]
-pub(super) struct Watchers {
+pub(crate) struct Watchers {
     open: AtomicUsize,
     chunks: Mutex<VecDeque<EventChunk>>,
     /// The time at which everything sent so far would have finished sending at the allowed rate.
@@ -51,24 +51,24 @@ struct EventChunk {
 }
 
 /// Counts as one open watcher until dropped.
-pub(super) struct WatcherGuard(Arc<Watchers>);
+pub(crate) struct WatcherGuard(Arc<Watchers>);
 
 impl Watchers {
     /// Registers a watcher until the returned guard is dropped.
-    pub(super) fn enter(self: &Arc<Self>) -> WatcherGuard {
+    pub(crate) fn enter(self: &Arc<Self>) -> WatcherGuard {
         self.open.fetch_add(1, Ordering::Relaxed);
         WatcherGuard(Arc::clone(self))
     }
 
     /// Returns the interval between a watcher's polls of the event log.
-    pub(super) fn rest(&self) -> Duration {
+    pub(crate) fn rest(&self) -> Duration {
         let open = u32::try_from(self.open.load(Ordering::Relaxed)).unwrap_or(u32::MAX);
         MIN_POLL_INTERVAL.max(INTERVAL_PER_WATCHER.saturating_mul(open))
     }
 
     /// Charges `bytes` against the shared rate limit and returns the earliest time for the
     /// watcher's next send.
-    pub(super) fn charge(&self, bytes: usize, now: Instant) -> Instant {
+    pub(crate) fn charge(&self, bytes: usize, now: Instant) -> Instant {
         let cost = Duration::from_nanos(bytes as u64 * 1_000_000_000 / BYTES_PER_SECOND);
         let mut paid_until = self.paid_until.lock().unwrap_or_else(PoisonError::into_inner);
         let until = paid_until.map_or(now, |until| until.max(now)) + cost;
@@ -85,7 +85,7 @@ impl Watchers {
     /// # Errors
     ///
     /// Fails if an event exceeds the maximum message size.
-    pub(super) fn frames_after(
+    pub(crate) fn frames_after(
         &self,
         fleet: &FleetState,
         seen: u64,
@@ -115,7 +115,7 @@ impl Drop for WatcherGuard {
 /// # Errors
 ///
 /// Fails if an event exceeds the maximum message size.
-pub(super) fn framed(
+pub(crate) fn framed(
     fleet: &FleetState,
     seen: u64,
     wanted: impl Fn(&navarch_proto::api::FleetEvent) -> bool,

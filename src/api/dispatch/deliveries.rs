@@ -14,11 +14,12 @@ use navarch_store::FleetStore;
 use tokio::sync::Notify;
 use tonic::Status;
 
-use super::{agent::agent_author, dispatch::propose_at_leader::tell_leader};
+use super::propose_at_leader::send_to_leader;
+use crate::{auth::principal::agent_author, errors};
 
 /// The internal path that followers use to report deliveries to the leader. It is not part of a
 /// public service.
-pub(super) const PATH: &str = "/navarch.internal/MarkDelivered";
+pub(crate) const PATH: &str = "/navarch.internal/MarkDelivered";
 /// The delay before a delivery is recorded. Most commands are acknowledged within this time and
 /// need no delivery record, which saves a log entry and does not delay the acknowledgment.
 const RECORD_DELAY: Duration = Duration::from_secs(1);
@@ -33,14 +34,14 @@ const MAX_CONCURRENT: usize = 16;
 /// Records in the log the commands that this replica delivered to agents. Losing a record is
 /// harmless, because a command is redelivered until it is acknowledged.
 #[derive(Debug, Default)]
-pub(super) struct DeliveryRecorder {
+pub(crate) struct DeliveryRecorder {
     delivered: Mutex<BTreeMap<String, Vec<CommandId>>>,
     notify: Notify,
 }
 
 impl DeliveryRecorder {
     /// Queues a delivery record for commands that are about to be sent to a node.
-    pub(super) fn note<'a>(&self, node_id: &str, ids: impl Iterator<Item = &'a CommandId>) {
+    pub(crate) fn note<'a>(&self, node_id: &str, ids: impl Iterator<Item = &'a CommandId>) {
         let mut ids = ids.peekable();
         if ids.peek().is_none() {
             return;
@@ -58,7 +59,7 @@ impl DeliveryRecorder {
     }
 
     /// Writes queued delivery records to the log. Never returns.
-    pub(super) async fn run(&self, store: &FleetStore, replica: &Replica) {
+    pub(crate) async fn run(&self, store: &FleetStore, replica: &Replica) {
         loop {
             self.notify.notified().await;
             store.clock().sleep(RECORD_DELAY).await;
@@ -106,7 +107,7 @@ async fn record(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> 
             .map_err(|status| status.message().to_owned())
     } else {
         let call = RelayedCall { path: PATH.to_owned(), ..RelayedCall::default() };
-        tell_leader(replica, call, mark, deadline).await
+        send_to_leader(replica, call, mark, deadline).await
     };
     if let Err(problem) = &result {
         tracing::debug!(node = mark.node_id, problem, "failed to record a command delivery");
@@ -115,7 +116,7 @@ async fn record(store: &FleetStore, replica: &Replica, mark: &MarkDelivered) -> 
 }
 
 /// Proposes a delivery record. Must be called on the leader.
-pub(super) async fn propose(
+pub(crate) async fn propose(
     store: &FleetStore,
     mark: MarkDelivered,
     timeout: Duration,
@@ -123,5 +124,5 @@ pub(super) async fn propose(
     let author = agent_author(&mark.node_id);
     let deadline = store.clock().now() + timeout;
     let proposed = store.propose(Kind::MarkDelivered(mark), &author, deadline).await;
-    proposed.map(drop).map_err(|error| super::errors::from_propose(&error))
+    proposed.map(drop).map_err(|error| errors::from_propose(&error))
 }

@@ -18,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(2);
 /// The long polls that are waiting for commands, indexed by node so that a command wakes only its
 /// node's polls.
 #[derive(Default)]
-pub(super) struct Waiters {
+pub(crate) struct Waiters {
     polls: Mutex<HashMap<String, Waiting>>,
 }
 
@@ -28,7 +28,7 @@ struct Waiting {
 }
 
 /// A registered long poll, which is unregistered on drop.
-pub(super) struct Waiter {
+pub(crate) struct Waiter {
     waiters: Arc<Waiters>,
     node_id: String,
     notify: Arc<Notify>,
@@ -36,7 +36,7 @@ pub(super) struct Waiter {
 
 impl Waiters {
     /// Registers a poll. Call this before checking for commands, so that no command is missed.
-    pub(super) fn enter(self: &Arc<Self>, node_id: &str) -> Waiter {
+    pub(crate) fn enter(self: &Arc<Self>, node_id: &str) -> Waiter {
         let mut polls = self.lock();
         let waiting = polls
             .entry(node_id.to_owned())
@@ -47,7 +47,7 @@ impl Waiters {
     }
 
     /// Wakes the polls of nodes that receive a command, until `stop` is canceled.
-    pub(super) async fn run(self: Arc<Self>, store: FleetStore, stop: CancellationToken) {
+    pub(crate) async fn run(self: Arc<Self>, store: FleetStore, stop: CancellationToken) {
         let mut views = store.paced_views(CHECK_INTERVAL);
         let mut seen = views.newest().fleet.last_event_index();
         while let Some(Some(View { fleet, .. })) = stop.run_until_cancelled(views.next()).await {
@@ -79,7 +79,7 @@ impl Waiters {
 impl Waiter {
     /// Returns a future that resolves when a command may have been queued for the node since this
     /// call.
-    pub(super) fn woken(&self) -> tokio::sync::futures::Notified<'_> {
+    pub(crate) fn woken(&self) -> tokio::sync::futures::Notified<'_> {
         self.notify.notified()
     }
 }

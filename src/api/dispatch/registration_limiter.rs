@@ -18,7 +18,7 @@ const HORIZON: Duration = Duration::from_secs(600);
 /// Assigns registration slots to unknown nodes, so that a group that lost its node records is not
 /// flooded with simultaneous registrations.
 #[derive(Debug, Default)]
-pub(super) struct RegistrationLimiter(Mutex<Slots>);
+pub(crate) struct RegistrationLimiter(Mutex<Slots>);
 
 #[derive(Debug, Default)]
 struct Slots {
@@ -32,7 +32,7 @@ struct Slots {
 impl RegistrationLimiter {
     /// Returns how long a node should wait before registering, given a total rate of `per_second`.
     /// Repeated requests from a node return the same slot.
-    pub(super) fn turn(&self, node_id: &str, now: Instant, per_second: u32) -> Duration {
+    pub(crate) fn turn(&self, node_id: &str, now: Instant, per_second: u32) -> Duration {
         let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(turn) = slots.assigned.get(node_id).filter(|turn| now.since(**turn) <= MISSED) {
             return turn.since(now);
