@@ -5,7 +5,7 @@ use navarch_proto::api;
 use super::{
     failure::Failure,
     invocation::Invocation,
-    output::{Format, message_value, one_line_of},
+    output::{Format, message_value, one_line_of, topic_label},
     pool::suggest_pool,
 };
 
@@ -81,9 +81,9 @@ fn text(explained: &api::ExplainResponse) -> String {
 }
 
 fn pairs(findings: &[api::Finding]) -> Vec<String> {
-    let width = findings.iter().map(|one| one.topic.len()).max().unwrap_or(0);
+    let width = findings.iter().map(|one| topic_label(&one.topic).len()).max().unwrap_or(0);
     let line = |one: &api::Finding| {
-        format!("  {:width$}  {}", one_line_of(&one.topic), one_line_of(&one.text))
+        format!("  {:width$}  {}", one_line_of(topic_label(&one.topic)), one_line_of(&one.text))
     };
     findings.iter().map(line).collect()
 }

@@ -2,7 +2,7 @@ use clap::{Args, Subcommand};
 use navarch_client::rpc::{CheckProvider, ListInstanceTypes};
 use navarch_proto::api;
 
-use super::{failure::Failure, invocation::Invocation};
+use super::{failure::Failure, invocation::Invocation, output::topic_label};
 
 /// `navarch provider ...`
 #[derive(Clone, Debug, Subcommand)]
@@ -59,7 +59,8 @@ async fn check(provider: &str, invocation: &mut Invocation) -> Result<(), Failur
     match checks.iter().find(|check| !check.passed) {
         None => Ok(()),
         Some(failed) => {
-            Err(Failure::refused(format!("{provider}: {}: {}", failed.topic, failed.text)))
+            let label = topic_label(&failed.topic);
+            Err(Failure::refused(format!("{provider}: {label}: {}", failed.text)))
         }
     }
 }

@@ -75,10 +75,7 @@ pub(crate) async fn check_provider(
                 types.map_or_else(to_message, |one| count("with GPUs", one.len())),
             );
             if let Some(result) = provider.may_order().await {
-                note(
-                    "launch machines",
-                    result.map_or_else(to_message, |()| Ok("allowed".to_owned())),
-                );
+                note("buy machines", result.map_or_else(to_message, |()| Ok("allowed".to_owned())));
             }
         }
     }

@@ -7,6 +7,7 @@
 //! | `progress` | progress messages on stderr |
 //! | `record` | the trait for messages that can be shown as table rows |
 //! | `table` | tables that fit the terminal width |
+//! | `topic` | labels for the topics of findings and provider checks |
 //! | `json` | conversion of protobuf messages to JSON |
 //! | `age` | human-readable times and durations |
 
@@ -17,6 +18,7 @@ mod printer;
 mod progress;
 mod record;
 mod table;
+mod topic;
 
 /// ANSI sequence that clears the terminal and moves the cursor to the top left.
 pub(crate) const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
@@ -27,3 +29,4 @@ pub(crate) use printer::{Printer, ResultLine, message};
 pub(crate) use progress::Progress;
 pub(crate) use record::Record;
 pub(crate) use table::{Cell, CellStyle, Column, Screen, one_line_of, render, render_pairs};
+pub(crate) use topic::topic_label;

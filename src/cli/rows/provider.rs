@@ -1,6 +1,6 @@
 use navarch_proto::api::{InstanceTypeInfo, ProviderCheck};
 
-use crate::output::{Cell, CellStyle, Column, Record};
+use crate::output::{Cell, CellStyle, Column, Record, topic_label};
 
 impl Record for InstanceTypeInfo {
     const MESSAGE: &'static str = "navarch.InstanceTypeInfo";
@@ -54,6 +54,6 @@ impl Record for ProviderCheck {
             true => Cell::styled("passed", CellStyle::Good),
             false => Cell::styled("failed", CellStyle::Bad),
         };
-        vec![self.topic.as_str().into(), result, self.text.as_str().into()]
+        vec![topic_label(&self.topic).into(), result, self.text.as_str().into()]
     }
 }

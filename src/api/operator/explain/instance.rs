@@ -27,9 +27,9 @@ pub(super) fn explain(
     let mut findings = vec![
         finding("waits for", waits_for(fleet, instance, now)),
         finding("machine", machine),
-        finding("location", place),
+        finding("place", place),
         finding("pool", instance.pool.as_str()),
-        finding("requested", when(instance.created_at, now)),
+        finding("ordered", when(instance.created_at, now)),
     ];
     let launch_timeout_ms = fleet.settings().launch_timeout_ms;
     if instance.state == InstanceState::Provisioning
@@ -37,16 +37,16 @@ pub(super) fn explain(
     {
         let timeout =
             format!("pending for longer than launch_timeout ({} s)", launch_timeout_ms / 1_000);
-        findings.push(finding("overdue", timeout));
+        findings.push(finding("unanswered", timeout));
     }
     if let Some(node) = fleet.node_of_instance(instance.id.as_str()) {
         findings.push(finding("node", format!("{}, {}", node.id, node.administrative)));
     }
     if let Some(old) = &instance.replaces {
-        findings.push(finding("replaces", old.as_str()));
+        findings.push(finding("takes the place of", old.as_str()));
     }
     if let Some(new) = &instance.replaced_by {
-        findings.push(finding("replaced by", new.as_str()));
+        findings.push(finding("is replaced by", new.as_str()));
     }
     if instance.price_per_hour > 0.0 {
         let price = format!("{} US dollars per hour", instance.price_per_hour);

@@ -50,6 +50,8 @@ fn newest_events(fleet: &FleetState, subject: &str, scope: &Scope) -> Vec<FleetE
     all[skipped..].iter().map(|event| FleetEvent::clone(event)).collect()
 }
 
+/// Creates a finding. Programs match on `topic`, so a released topic must not change. The CLI maps
+/// some topics to clearer labels.
 fn finding(topic: &str, text: impl Into<String>) -> Finding {
     Finding { topic: topic.to_owned(), text: text.into() }
 }

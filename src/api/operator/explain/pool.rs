@@ -152,7 +152,7 @@ fn gates(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
             until.to_timestamp(),
             when(until, now)
         );
-        findings.push(finding("manual target", text));
+        findings.push(finding("set by hand", text));
     }
     findings.extend(cooldowns(pool.cooldown, now));
     findings
@@ -198,7 +198,7 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
     );
     findings.push(finding("occupancy", text));
     if !pool.held_reason.is_empty() {
-        findings.push(finding("launches", format!("paused: {}", pool.held_reason)));
+        findings.push(finding("purchases", format!("paused: {}", pool.held_reason)));
     }
     let unhealthy = fleet.inactive_nodes().filter(|node| {
         node.pool.as_ref() == Some(&pool.name)
@@ -250,7 +250,7 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
              {hint}; `navarch pool retry {}` retries immediately",
             pool.name
         );
-        finding("launches", text)
+        finding("purchases", text)
     };
     pool.launch_failures.iter().map(to_finding).collect()
 }

@@ -75,7 +75,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
         (
             "held",
             vec![Kind::HoldPool(HoldPool { pool: pool(), reason: "out of stock".to_owned() })],
-            "launches: paused: out of stock",
+            "purchases: paused: out of stock",
         ),
         (
             "in cooldown",
@@ -108,7 +108,7 @@ async fn explanation_lists_each_reason_that_blocks_scaling() {
             })],
             "replacement: more than 55 %",
         ),
-        ("manual target", vec![scale(2)], "manual target: autoscaling is suspended until"),
+        ("manual target", vec![scale(2)], "set by hand: autoscaling is suspended until"),
         (
             "paused",
             vec![Kind::PausePool(PausePool { pool: pool(), paused: true, ..Default::default() })],
