@@ -174,7 +174,7 @@ impl<'a> Redundancy<'a> {
     }
 
     /// Returns a clause such as `r2 and r3 are unreachable`, if any voter is in `state`.
-    fn clause(self, state: ReplicaState, (singular, plural): (&str, &str)) -> Option<String> {
+    fn clause(self, state: ReplicaState, singular: &str, plural: &str) -> Option<String> {
         match self.names(state).as_slice() {
             [] => None,
             [name] => Some(format!("{name} {singular}")),
@@ -194,8 +194,12 @@ impl<'a> Redundancy<'a> {
             Outlook::NoMajority => format!("{reporter} has no majority, so it accepts no writes"),
             Outlook::NoLeader => format!("unknown, because {reporter} knows no leader"),
             Outlook::Unknown => {
-                let verbs = ("has not answered the leader yet", "have not answered the leader yet");
-                match self.clause(ReplicaState::Unknown, verbs).filter(|_| self.is_from_leader()) {
+                let clause = self.clause(
+                    ReplicaState::Unknown,
+                    "has not answered the leader yet",
+                    "have not answered the leader yet",
+                );
+                match clause.filter(|_| self.is_from_leader()) {
                     Some(clause) => format!("unknown, because {clause}"),
                     None => format!("unknown, because {reporter} answered instead of the leader"),
                 }
@@ -208,8 +212,8 @@ impl<'a> Redundancy<'a> {
 impl fmt::Display for Redundancy<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clauses = [
-            self.clause(ReplicaState::Unreachable, ("is unreachable", "are unreachable")),
-            self.clause(ReplicaState::Behind, ("is far behind", "are far behind")),
+            self.clause(ReplicaState::Unreachable, "is unreachable", "are unreachable"),
+            self.clause(ReplicaState::Behind, "is far behind", "are far behind"),
             Some(self.conclusion()),
         ];
         formatter.write_str(&clauses.into_iter().flatten().collect::<Vec<_>>().join("; "))

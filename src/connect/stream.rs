@@ -38,7 +38,7 @@ impl Core {
         let answer = match CallHead::of_stream(&parts.headers, &self.clock) {
             Ok(head) => {
                 let deadline = head.deadline;
-                let call = self.call_stream(method, codec, (parts, head), body);
+                let call = self.call_stream(method, codec, parts, head, body);
                 self.within(deadline, call).await
             }
             Err(status) => Err(status.into()),
@@ -50,7 +50,8 @@ impl Core {
         &self,
         method: &Method,
         codec: Codec,
-        (mut parts, head): (Parts, CallHead),
+        mut parts: Parts,
+        head: CallHead,
         body: Body,
     ) -> Result<Response<Body>, Failure> {
         let mut buffer = bytes::BytesMut::new();

@@ -48,7 +48,7 @@ impl Core {
         let answer = match CallHead::of_unary(&parts.headers, &self.clock) {
             Ok(head) => {
                 let deadline = head.deadline;
-                let call = self.call_unary(method, codec, (parts, head), source);
+                let call = self.call_unary(method, codec, parts, head, source);
                 self.within(deadline, call).await
             }
             Err(status) => Err(status.into()),
@@ -60,7 +60,8 @@ impl Core {
         &self,
         method: &Method,
         codec: Codec,
-        (mut parts, head): (Parts, CallHead),
+        mut parts: Parts,
+        head: CallHead,
         source: Source,
     ) -> Result<Response<Body>, Failure> {
         let mut buffer = frame::open(0);

@@ -26,7 +26,8 @@ impl DecidingRule {
     /// Builds the result for an event from the matching rule, if any.
     pub(super) fn of_event(
         event: &HealthEvent,
-        (rule, status): (Option<&str>, HealthStatus),
+        rule: Option<&str>,
+        status: HealthStatus,
         actions: &XidActions,
     ) -> Self {
         let decided = match (rule, status) {

@@ -29,14 +29,15 @@ pub(super) struct Evaluation {
 
 impl Evaluation {
     /// Evaluates the next event. The event must already be in `history`.
-    pub(super) fn judge(
+    pub(super) fn evaluate(
         &mut self,
         rules: &Rules,
         event: &HealthEvent,
-        (history, current): (&History<'_>, RememberedEvent),
+        history: &History<'_>,
+        current: RememberedEvent,
     ) {
-        let (status, rule) = self.first_match(rules, event, (history, current));
-        let decider = || DecidingRule::of_event(event, (rule, status), &rules.xid_actions);
+        let (status, rule) = self.first_match(rules, event, history, current);
+        let decider = || DecidingRule::of_event(event, rule, status, &rules.xid_actions);
         if self.worst.as_ref().is_none_or(|worst| severity(status) > severity(worst.status)) {
             self.worst = Some(decider());
         } else if status == HealthStatus::Unhealthy {
@@ -59,7 +60,8 @@ impl Evaluation {
         &mut self,
         rules: &'r Rules,
         event: &HealthEvent,
-        (history, current): (&History<'_>, RememberedEvent),
+        history: &History<'_>,
+        current: RememberedEvent,
     ) -> (HealthStatus, Option<&'r str>) {
         let answers = HistoryResolver { queries: &rules.queries, history, current };
         let mut context = Context::with_env(Arc::clone(&rules.environment));

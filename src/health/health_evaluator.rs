@@ -33,11 +33,12 @@ impl HealthEvaluator {
     /// # Errors
     ///
     /// Returns [`ReportError`] if the report exceeds a size limit. No part of it is evaluated.
-    pub async fn judge(
+    pub async fn evaluate(
         &self,
         fleet: &FleetState,
         report: &ReportHealthRequest,
-        (now, request_id): (LogTime, &str),
+        now: LogTime,
+        request_id: &str,
     ) -> Result<Verdict, ReportError> {
         let history = fleet.history(&report.node_id).map(|history| &**history);
         let past = ReportContext { history, now: now.max(fleet.log_time()), request_id };
@@ -52,6 +53,21 @@ impl HealthEvaluator {
             }
         }
         Ok(report_evaluation.verdict())
+    }
+
+    /// The old form of [`HealthEvaluator::evaluate`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReportError`] if the report exceeds a size limit.
+    #[deprecated(since = "0.3.0", note = "use `evaluate`")]
+    pub async fn judge(
+        &self,
+        fleet: &FleetState,
+        report: &ReportHealthRequest,
+        (now, request_id): (LogTime, &str),
+    ) -> Result<Verdict, ReportError> {
+        self.evaluate(fleet, report, now, request_id).await
     }
 
     /// Returns the compile error if this binary rejects the fleet's policy, which can happen when a

@@ -38,35 +38,36 @@ async fn uncompilable_policy_keeps_check_results_and_degrades_events() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();
-    let judge = HealthEvaluator::default();
+    let evaluator = HealthEvaluator::default();
     for (results, events, overall, decided) in [
         (&[Healthy][..], 0, Healthy, ""),
         (&[Unhealthy], 0, Unhealthy, "nvml"),
         (&[Healthy], 2, Degraded, ""),
         (&[Unhealthy], 2, Unhealthy, "nvml"),
     ] {
-        let came = (LogTime::from_ms(9), "r1");
-        let verdict = judge.judge(&fleet, &report(results, events), came).await.unwrap();
+        let now = LogTime::from_ms(9);
+        let verdict =
+            evaluator.evaluate(&fleet, &report(results, events), now, "r1").await.unwrap();
         assert_eq!((verdict.overall, verdict.rule.as_str()), (overall, decided));
         assert_eq!(verdict.policy_revision, fleet.policy_revision());
         assert_eq!(verdict.reported.len(), events, "events must still be added to the history");
     }
-    let problem = judge.problem(&fleet).expect("the policy must not compile");
+    let problem = evaluator.problem(&fleet).expect("the policy must not compile");
     assert!(problem.contains("version"), "{problem}");
-    assert_eq!(judge.problem(&FleetState::default()), None);
+    assert_eq!(evaluator.problem(&FleetState::default()), None);
 }
 
 #[test]
 fn invalid_policy_is_compiled_once_per_revision() {
     let fleet = skewed();
-    let judge = HealthEvaluator::default();
-    let first = judge.compiled(&fleet).policy;
-    assert!(Arc::ptr_eq(&first, &judge.compiled(&fleet).policy));
+    let evaluator = HealthEvaluator::default();
+    let first = evaluator.compiled(&fleet).policy;
+    assert!(Arc::ptr_eq(&first, &evaluator.compiled(&fleet).policy));
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn evaluating_a_long_report_yields_to_other_tasks() {
-    let (fleet, judge) = (FleetState::default(), HealthEvaluator::default());
+    let (fleet, evaluator) = (FleetState::default(), HealthEvaluator::default());
     let long = report(&[], 1_000);
     let other = std::cell::Cell::new(0_u64);
     let count = async {
@@ -77,7 +78,7 @@ async fn evaluating_a_long_report_yields_to_other_tasks() {
     };
     tokio::select! {
         biased;
-        verdict = judge.judge(&fleet, &long, (LogTime::from_ms(9), "r1")) => drop(verdict.unwrap()),
+        verdict = evaluator.evaluate(&fleet, &long, LogTime::from_ms(9), "r1") => drop(verdict.unwrap()),
         () = count => {}
     }
     let max_cost_us = Policy::compile("", 0).unwrap().max_cost_us();

@@ -51,7 +51,7 @@ impl<'a> History<'a> {
     pub(super) fn join(&mut self, position: usize, event: &HealthEvent) -> RememberedEvent {
         let entry = RememberedEvent {
             at: self.past.now,
-            identity: identity(event, (self.past.request_id, position)),
+            identity: identity(event, self.past.request_id, position),
             kind: event.event_type(),
             code: code(event),
             gpu_index: event.gpu_index,
@@ -191,7 +191,7 @@ pub(super) fn code(event: &HealthEvent) -> u32 {
 /// there is one, and otherwise the event's time, GPU, type and metrics. If the time is also
 /// missing, the request ID and the event's index replace it, so that separate events are not
 /// mistaken for duplicates.
-fn identity(event: &HealthEvent, (request_id, position): (&str, usize)) -> u64 {
+fn identity(event: &HealthEvent, request_id: &str, position: usize) -> u64 {
     let mut hasher = blake3::Hasher::new();
     let mut part = |bytes: &[u8]| {
         hasher.update(&(bytes.len() as u64).to_le_bytes());

@@ -64,7 +64,7 @@ impl HistoryQueries {
                 let Some((target, same_gpu)) = history_target(target.as_ref()) else {
                     return Ok(None);
                 };
-                let query = read(function, same_gpu, (target, arguments))
+                let query = read(function, same_gpu, target, arguments)
                     .and_then(|query| queries.number(query).map_err(|message| (target, message)));
                 let number = query.map_err(|(id, message)| helper.new_error(id, message))?;
                 Ok(Some(variable(helper, function, number)))
@@ -113,7 +113,8 @@ fn history_target(target: Option<&IdedExpr>) -> Option<(u64, bool)> {
 fn read(
     function: HistoryFunction,
     same_gpu: bool,
-    (target, arguments): (u64, &[IdedExpr]),
+    target: u64,
+    arguments: &[IdedExpr],
 ) -> Result<HistoryQuery, QueryError> {
     let (kind, window) = match (function, arguments) {
         (HistoryFunction::Since, [kind]) => (kind, None),

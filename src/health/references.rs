@@ -142,8 +142,8 @@ impl<'a> Checker<'a> {
             Expr::Unspecified => self.refuse(part.id, "an empty expression".to_owned()),
             Expr::Literal(_) => {}
             Expr::Ident(name) => self.name(part.id, name),
-            Expr::Select(select) => self.select(part.id, select, (depth, inside)),
-            Expr::Call(call) => self.call(part.id, call, (depth, inside)),
+            Expr::Select(select) => self.select(part.id, select, depth, inside),
+            Expr::Call(call) => self.call(part.id, call, depth, inside),
             Expr::List(list) => {
                 for element in &list.elements {
                     self.walk(element, depth + 1, inside);
@@ -151,7 +151,7 @@ impl<'a> Checker<'a> {
             }
             Expr::Map(map) => {
                 for entry in &map.entries {
-                    self.entry(entry, (depth, inside));
+                    self.entry(entry, depth, inside);
                 }
             }
             Expr::Struct(_) => {
@@ -161,7 +161,7 @@ impl<'a> Checker<'a> {
                 );
             }
             Expr::Comprehension(comprehension) => {
-                self.comprehension(part.id, comprehension, (depth, inside));
+                self.comprehension(part.id, comprehension, depth, inside);
             }
         }
     }
@@ -184,7 +184,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn select(&mut self, id: u64, select: &'a SelectExpr, (depth, inside): (usize, usize)) {
+    fn select(&mut self, id: u64, select: &'a SelectExpr, depth: usize, inside: usize) {
         if is_event(&select.operand) {
             self.field(id, &select.field);
         } else if is_xid(&select.operand) && !XID_FIELDS.contains(&select.field.as_str()) {
@@ -207,7 +207,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn call(&mut self, id: u64, call: &'a CallExpr, (depth, inside): (usize, usize)) {
+    fn call(&mut self, id: u64, call: &'a CallExpr, depth: usize, inside: usize) {
         let name = call.func_name.as_str();
         let known = FUNCTIONS.contains(&name) || OPERATORS.contains(&name);
         if !known && name != operators::NOT_STRICTLY_FALSE {
@@ -250,7 +250,7 @@ impl<'a> Checker<'a> {
         }
     }
 
-    fn entry(&mut self, entry: &'a IdedEntryExpr, (depth, inside): (usize, usize)) {
+    fn entry(&mut self, entry: &'a IdedEntryExpr, depth: usize, inside: usize) {
         match &entry.expr {
             EntryExpr::StructField(field) => self.walk(&field.value, depth + 1, inside),
             EntryExpr::MapEntry(pair) => {
@@ -264,7 +264,8 @@ impl<'a> Checker<'a> {
         &mut self,
         id: u64,
         comprehension: &'a ComprehensionExpr,
-        (depth, inside): (usize, usize),
+        depth: usize,
+        inside: usize,
     ) {
         self.loops += 1;
         if inside > 0 {

@@ -51,7 +51,7 @@ impl<'a> ReportEvaluation<'a> {
     pub(super) fn step(&mut self) -> bool {
         if let Some(event) = self.upgraded.next() {
             let current = self.history.join_from_dcgm(self.next - 1, &event);
-            self.evaluation.judge(self.rules, &event, (&self.history, current));
+            self.evaluation.evaluate(self.rules, &event, &self.history, current);
             return true;
         }
         let Some(event) = self.report.events.get(self.next) else { return false };
@@ -59,7 +59,7 @@ impl<'a> ReportEvaluation<'a> {
             Some(events) => self.upgraded = events.into_iter(),
             None => {
                 let current = self.history.join(self.next, event);
-                self.evaluation.judge(self.rules, event, (&self.history, current));
+                self.evaluation.evaluate(self.rules, event, &self.history, current);
             }
         }
         self.next += 1;

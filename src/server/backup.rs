@@ -18,7 +18,8 @@ pub(super) fn add(
     controllers: ControllerSet,
     options: &Options,
     host: &Host,
-    (replica, store): (&Replica, &FleetStore),
+    replica: &Replica,
+    store: &FleetStore,
     outcomes: Arc<Outcomes>,
 ) -> ControllerSet {
     let Some(config) = options.plugins.further.backup.clone().map(with_absolute_paths) else {

@@ -15,21 +15,26 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Options, agent_launcher::booter, host::Host, providers, voters};
 
+/// The replica's state that controllers share across leader sessions.
+pub(super) struct ControllerHandles {
+    pub(super) liveness: Arc<Liveness>,
+    pub(super) metrics: Arc<Sources>,
+    pub(super) autoscalers: Autoscalers,
+    pub(super) provider_calls: Arc<CallCounts>,
+}
+
 /// Returns the factory for each leader session's controllers. Providers are built in the first
 /// session, because they tag machines with the cluster id, which is not known until the group is
 /// formed or restored.
 pub(super) fn make(
     options: &Options,
     host: &Host,
-    (replica, store): (&Replica, &FleetStore),
-    (liveness, metrics, autoscalers, calls): (
-        Arc<Liveness>,
-        Arc<Sources>,
-        Autoscalers,
-        Arc<CallCounts>,
-    ),
+    replica: &Replica,
+    store: &FleetStore,
+    handles: ControllerHandles,
     stopping: &CancellationToken,
 ) -> ControllerSet {
+    let ControllerHandles { liveness, metrics, autoscalers, provider_calls } = handles;
     let providers = OnceLock::new();
     let (replica, store) = (replica.clone(), store.clone());
     let (clock, spawner) = (host.clock.clone(), Arc::clone(&host.spawner));
@@ -41,10 +46,10 @@ pub(super) fn make(
     let environment: Environment = super::auth::outbound_environment();
     let notifier = plugins.notifier.clone();
     let rules = plugins.further.secrets.clone();
-    let sent = (Arc::clone(&environment), rules.clone());
-    let notifiers = Notifiers::built_by(channels(clock.clone(), sent.clone(), notifier));
-    let notifiers = Arc::new(notifiers.with_schedulers(schedulers(clock.clone(), sent)));
-    let webhook = webhook(clock.clone(), (Arc::clone(&environment), rules.clone()));
+    let channels = channels(clock.clone(), Arc::clone(&environment), rules.clone(), notifier);
+    let schedulers = schedulers(clock.clone(), Arc::clone(&environment), rules.clone());
+    let notifiers = Arc::new(Notifiers::built_by(channels).with_schedulers(schedulers));
+    let webhook = webhook(clock.clone(), Arc::clone(&environment), rules.clone());
     Arc::new(move || {
         let providers = providers.get_or_init(|| {
             let context = BuildContext {
@@ -63,7 +68,7 @@ pub(super) fn make(
             let providers = Providers::built_by(build, cluster_id, clock.clone());
             let ssh = providers::ssh(&own, &data_dir, &replica, &clock);
             let providers = providers.with_ssh(ssh).delivering(delivery.clone());
-            Arc::new(providers.counting(Arc::clone(&calls)))
+            Arc::new(providers.counting(Arc::clone(&provider_calls)))
         });
         let mut all = navarch_controllers::all(&ControllerParts {
             liveness: Arc::clone(&liveness),
@@ -81,7 +86,7 @@ pub(super) fn make(
 
 /// Returns a factory for the alert webhook that first checks whether its secrets may be sent to its
 /// URL.
-fn webhook(clock: Clock, (environment, rules): (Environment, SecretRules)) -> BuildWebhook {
+fn webhook(clock: Clock, environment: Environment, rules: SecretRules) -> BuildWebhook {
     Arc::new(move |spec| {
         let secret_url = (!spec.url_env.is_empty()).then(|| environment(&spec.url_env)).flatten();
         rules.check_notifications(spec, secret_url.as_deref()).map_err(NotifyError::Failed)?;
@@ -92,7 +97,8 @@ fn webhook(clock: Clock, (environment, rules): (Environment, SecretRules)) -> Bu
 /// Returns a scheduler factory that first checks whether the token may be sent to the scheduler.
 fn schedulers(
     clock: Clock,
-    (environment, rules): (Environment, SecretRules),
+    environment: Environment,
+    rules: SecretRules,
 ) -> navarch_controllers::BuildScheduler {
     Box::new(move |spec| {
         rules.check_notifier(spec).map_err(SchedulerError::Refused)?;
@@ -104,7 +110,8 @@ fn schedulers(
 /// workload system.
 fn channels(
     clock: Clock,
-    (environment, rules): (Environment, SecretRules),
+    environment: Environment,
+    rules: SecretRules,
     own: Option<Arc<dyn Notifier>>,
 ) -> NotifierFactory {
     Box::new(move |spec| {

@@ -155,7 +155,7 @@ impl Server {
         let connections = listener.counts();
         let components =
             AssemblyParts { relayed: &relayed, connections, autoscalers, certificates };
-        let assembly = Assembly::new(&options, host, (replica, store), components)?;
+        let assembly = Assembly::new(&options, host, replica, store, components)?;
         Ok(Self { assembly, listener, name: options.config.replica.name })
     }
 
@@ -218,7 +218,8 @@ impl Assembly {
     fn new(
         options: &Options,
         host: Host,
-        (replica, store): (Replica, FleetStore),
+        replica: Replica,
+        store: FleetStore,
         AssemblyParts { relayed, connections, autoscalers, certificates }: AssemblyParts<'_>,
     ) -> Result<Self, ServerError> {
         let config = &options.config;
@@ -242,19 +243,28 @@ impl Assembly {
         relayed.connect(Arc::clone(&api));
         let dispatcher = Dispatcher::new(Arc::clone(&api), services, &host.spawner);
         let gate = auth::gate(&api, options, certificates.problems.clone());
-        let bridge = bridge((&api, gate), options, (dispatcher, &host), closing.clone())?;
+        let bridge = bridge(&api, gate, options, dispatcher, &host, closing.clone())?;
         let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
-        let sampled = (Arc::clone(&heartbeats), autoscalers.clone());
-        let sampling = metrics::follow(store.clone(), sampled, stopping.clone());
+        let sampling = metrics::follow(
+            store.clone(),
+            Arc::clone(&heartbeats),
+            autoscalers.clone(),
+            stopping.clone(),
+        );
         let rules = options.plugins.further.secrets.clone();
         let metrics = metrics::sources(&host, heartbeats, options.plugins.metrics()?, rules);
-        let group = (&replica, &store);
-        let known = (Arc::clone(&liveness), metrics, autoscalers, api.provider_calls());
-        let controllers = controller_set::make(options, &host, group, known, &stopping);
+        let handles = controller_set::ControllerHandles {
+            liveness: Arc::clone(&liveness),
+            metrics,
+            autoscalers,
+            provider_calls: api.provider_calls(),
+        };
+        let controllers =
+            controller_set::make(options, &host, &replica, &store, handles, &stopping);
         let parts = LeaderParts {
             ledger: store.clone(),
             liveness,
-            controllers: backup::add(controllers, options, &host, group, api.backups()),
+            controllers: backup::add(controllers, options, &host, &replica, &store, api.backups()),
             reports,
             spawner: runtimes::for_controllers(&*host.spawner)?,
             name: config.replica.name.clone(),
@@ -318,9 +328,11 @@ impl Assembly {
 /// Builds the API port's service: the RPC methods, probes, event stream, binary download and web
 /// UI.
 fn bridge(
-    (api, gate): (&Arc<Api>, Arc<TokenAuthorizer>),
+    api: &Arc<Api>,
+    gate: Arc<TokenAuthorizer>,
     options: &Options,
-    (dispatcher, host): (Dispatcher, &Host),
+    dispatcher: Dispatcher,
+    host: &Host,
     stopping: CancellationToken,
 ) -> Result<Bridge, ServerError> {
     let events = navarch_api::event_stream(Arc::clone(api), Arc::clone(&gate))?;

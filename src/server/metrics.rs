@@ -30,7 +30,8 @@ pub(super) fn sources(
 /// an election, a predictive autoscaler then already has the last minutes of history.
 pub(super) async fn follow(
     store: FleetStore,
-    (heartbeats, autoscalers): (Arc<Heartbeats>, Autoscalers),
+    heartbeats: Arc<Heartbeats>,
+    autoscalers: Autoscalers,
     stop: CancellationToken,
 ) {
     let follow = async {

@@ -280,8 +280,8 @@ impl Scene {
         let now_ms = self.store.log_time_ms();
         // Simulated agents never retry a report, so the time is a unique request ID.
         let request_id = now_ms.to_string();
-        let came = (LogTime::from_ms(now_ms), request_id.as_str());
-        let verdict = self.judge.judge(&fleet, &report, came).await?;
+        let now = LogTime::from_ms(now_ms);
+        let verdict = self.judge.evaluate(&fleet, &report, now, &request_id).await?;
         let verdict = verdict.proposal(&fleet, node, String::new());
         let actor = format!("agent:{}", report.node_id);
         if let Err(error) = self.propose_as(Kind::RecordVerdict(verdict), actor).await {

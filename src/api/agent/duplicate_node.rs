@@ -8,7 +8,8 @@ use navarch_store::liveness::Liveness;
 /// Returns the reason to reject a registration, if another machine holds the node id. The first
 /// machine keeps the id while it sends heartbeats.
 pub(super) fn refusal(
-    (fleet, liveness): (&FleetState, &Liveness),
+    fleet: &FleetState,
+    liveness: &Liveness,
     request: &RegisterNodeRequest,
     now_ms: u64,
 ) -> Option<String> {
@@ -85,7 +86,7 @@ mod tests {
         let liveness = Liveness::default();
         let now_ms = store.log_time_ms();
         let refused = |request: &RegisterNodeRequest, at_ms| {
-            refusal((&fleet, &liveness), request, at_ms).is_some()
+            refusal(&fleet, &liveness, request, at_ms).is_some()
         };
         let other = request("b2", "g2", "10.0.0.2");
         assert!(!refused(&other, now_ms), "the first machine has sent no heartbeat");

@@ -27,7 +27,7 @@ pub(super) fn keep_earlier_count(fleet: &FleetState, request: &mut RegisterNodeR
 
 /// Replaces the results of checks that found no driver with one `gpu-driver` result, if the node
 /// should have GPUs.
-pub(super) fn judge(
+pub(super) fn evaluate(
     fleet: &FleetState,
     node: &Node,
     results: &mut Vec<HealthCheckResult>,

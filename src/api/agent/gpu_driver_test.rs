@@ -47,12 +47,12 @@ fn results(report: &DriverReport) -> Vec<HealthCheckResult> {
 }
 
 /// Evaluates a failed-driver report `later_ms` from now and returns the resulting check results.
-fn judged(store: &FleetStore, is_booting: bool, later_ms: u64) -> Vec<(HealthStatus, String)> {
+fn evaluated(store: &FleetStore, is_booting: bool, later_ms: u64) -> Vec<(HealthStatus, String)> {
     let reason = "no driver".to_owned();
     let down = DriverDown { reason, is_installed: true, is_booting, expected_gpus: 0 };
     let (fleet, mut results) = (store.view().fleet, results(&DriverReport::Down(down)));
     let now = LogTime::from_ms(store.log_time_ms() + later_ms);
-    judge(&fleet, fleet.node("n").unwrap(), &mut results, now);
+    evaluate(&fleet, fleet.node("n").unwrap(), &mut results, now);
     results.into_iter().map(|result| (result.status(), result.message)).collect()
 }
 
@@ -61,13 +61,13 @@ async fn failed_driver_is_unhealthy_only_on_a_node_that_had_gpus() {
     let group = TestGroup::new();
     let (store, _) = group.leading(1);
     register(&store, 0);
-    assert_eq!(judged(&store, false, 0)[0].0, HealthStatus::Healthy);
+    assert_eq!(evaluated(&store, false, 0)[0].0, HealthStatus::Healthy);
     for gpus in [8, 0, 0] {
         register(&store, gpus);
     }
     let message = "0 of 8 expected GPUs found: no driver".to_owned();
-    assert_eq!(judged(&store, false, 0), [(HealthStatus::Unhealthy, message)]);
-    assert_eq!(judged(&store, true, 0)[0].0, HealthStatus::Degraded);
+    assert_eq!(evaluated(&store, false, 0), [(HealthStatus::Unhealthy, message)]);
+    assert_eq!(evaluated(&store, true, 0)[0].0, HealthStatus::Degraded);
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -76,8 +76,8 @@ async fn failed_driver_reports_count_only_after_the_grace_period() {
     let (store, _) = group.leading(1);
     register(&store, 8);
     latch(&store, GPU_DRIVER_CHECK);
-    assert_eq!(judged(&store, false, 590_000), []);
-    assert_eq!(judged(&store, false, 610_000)[0].0, HealthStatus::Unhealthy);
+    assert_eq!(evaluated(&store, false, 590_000), []);
+    assert_eq!(evaluated(&store, false, 610_000)[0].0, HealthStatus::Unhealthy);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -23,7 +23,7 @@ pub(crate) async fn register_node(
     require_node_id(&request.node_id)?;
     let (fleet, liveness) = (call.api.store.view().fleet, &call.api.liveness);
     let now_ms = call.api.store.log_time_ms();
-    if let Some(reason) = duplicate_node::refusal((&fleet, liveness), &request, now_ms) {
+    if let Some(reason) = duplicate_node::refusal(&fleet, liveness, &request, now_ms) {
         liveness.note_duplicate(&request.node_id, now_ms);
         return Err(Status::already_exists(reason));
     }

@@ -25,15 +25,15 @@ pub(crate) async fn report_health(
 ) -> Result<Answer<ReportHealthResponse>, Status> {
     require_node_id(&request.node_id)?;
     let author = agent_author(&request.node_id);
-    judge_driver(&call, &mut request);
+    evaluate_driver(&call, &mut request);
     let mut last = None;
     for _ in 0..MAX_EVALUATIONS {
-        let (verdict, proposal) = judge(&call, &request).await?;
+        let (verdict, proposal) = evaluate(&call, &request).await?;
         let proposed =
             call.api.store.propose(Kind::RecordVerdict(proposal), &author, call.context.deadline);
         match proposed.await {
             Ok(committed) => {
-                call.api.metrics.health.judged(&verdict);
+                call.api.metrics.health.record(&verdict);
                 let committed = recover(&call, &request).await.unwrap_or(committed);
                 let node_status = committed.accepted.node_status;
                 let message = ReportHealthResponse { acknowledged: true, node_status };
@@ -49,11 +49,11 @@ pub(crate) async fn report_health(
     ))
 }
 
-fn judge_driver(call: &Call, request: &mut ReportHealthRequest) {
+fn evaluate_driver(call: &Call, request: &mut ReportHealthRequest) {
     let fleet = call.api.store.view().fleet;
     if let Some(node) = fleet.node(&request.node_id) {
         let now = LogTime::from_ms(call.api.store.log_time_ms());
-        gpu_driver::judge(&fleet, node, &mut request.results, now);
+        gpu_driver::evaluate(&fleet, node, &mut request.results, now);
     }
 }
 
@@ -70,7 +70,7 @@ fn stale(error: &ProposeError) -> bool {
     error.rejection_code() == Some(RejectionCode::Stale)
 }
 
-async fn judge(
+async fn evaluate(
     call: &Call,
     request: &ReportHealthRequest,
 ) -> Result<(Verdict, RecordVerdict), Status> {
@@ -79,9 +79,9 @@ async fn judge(
     let Some(node) = fleet.node(&request.node_id) else {
         return Err(unknown_node(&request.node_id));
     };
-    let received = (LogTime::from_ms(store.log_time_ms()), &*call.context.request_id);
-    let judged = call.api.health_evaluator.judge(&fleet, request, received).await;
-    let verdict = judged.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let (now, request_id) = (LogTime::from_ms(store.log_time_ms()), &call.context.request_id);
+    let evaluated = call.api.health_evaluator.evaluate(&fleet, request, now, request_id).await;
+    let verdict = evaluated.map_err(|error| Status::invalid_argument(error.to_string()))?;
     for failure in &verdict.failures {
         tracing::warn!(
             node = request.node_id,

@@ -11,7 +11,8 @@ use tonic::Status;
 /// error until the launch result is in the log, because the provider's machine id is unknown before
 /// that.
 pub(crate) fn check(
-    (fleet, order): (&FleetState, &str),
+    fleet: &FleetState,
+    order: &str,
     node_id: &str,
     registers: bool,
 ) -> Result<(), Status> {

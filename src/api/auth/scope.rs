@@ -55,7 +55,7 @@ pub(crate) fn check_node(
     let NodeIdField { node_id } =
         request.map_err(|problem| Status::invalid_argument(problem.to_string()))?;
     if let Some(order) = principal.order() {
-        return join_proof::check((fleet, order), &node_id, registers);
+        return join_proof::check(fleet, order, &node_id, registers);
     }
     let refused = match principal {
         Principal::Joiner(_) if !registers => {

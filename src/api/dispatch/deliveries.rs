@@ -67,7 +67,7 @@ impl DeliveryRecorder {
             let view = store.view();
             let marks: Vec<_> = delivered
                 .into_iter()
-                .filter_map(|delivered| mark(&view.fleet, delivered))
+                .filter_map(|(node_id, ids)| mark(&view.fleet, node_id, &ids))
                 .collect();
             for some in marks.chunks(MAX_CONCURRENT) {
                 let recorded = some.iter().map(|mark| record(store, replica, mark));
@@ -88,7 +88,7 @@ impl DeliveryRecorder {
 
 /// Builds the delivery record for the commands that are still queued. Returns `None` if there are
 /// none.
-fn mark(fleet: &FleetState, (node_id, ids): (String, Vec<CommandId>)) -> Option<MarkDelivered> {
+fn mark(fleet: &FleetState, node_id: String, ids: &[CommandId]) -> Option<MarkDelivered> {
     let queued = |id: &CommandId| {
         fleet.command(id.as_str()).is_some_and(|command| command.state == CommandState::Queued)
     };

@@ -98,7 +98,7 @@ impl Inner {
         let checked = self.api.store.require_level((route.level)(&frame)).await;
         checked.map_err(|error| from_propose(&error))?;
         let (uri, started) = (parts.uri.clone(), self.api.clock().now());
-        let answer = self.dispatch(route, (parts.uri, frame), context).await;
+        let answer = self.dispatch(route, parts.uri, frame, context).await;
         let code = answer.as_ref().map_or_else(Status::code, |_| Code::Ok);
         let took = self.api.clock().now().since(started);
         self.api.metrics.calls.ended(routes::method_name(uri.path()), code, took);
@@ -108,7 +108,8 @@ impl Inner {
     async fn dispatch(
         &self,
         route: Route,
-        (uri, frame): (Uri, Bytes),
+        uri: Uri,
+        frame: Bytes,
         context: CallContext,
     ) -> Result<Response<Body>, Status> {
         match route.handler {

@@ -34,7 +34,7 @@ struct ShadowLabels {
 
 impl HealthSeries {
     /// Counts the failed and shadowed rule evaluations of a verdict that has taken effect.
-    pub(crate) fn judged(&self, verdict: &Verdict) {
+    pub(crate) fn record(&self, verdict: &Verdict) {
         for failure in &verdict.failures {
             let labels = RuleLabels { rule: self.label(&failure.rule) };
             self.failures.get_or_create(&labels).inc_by(failure.events as u64);
@@ -92,9 +92,9 @@ mod tests {
     fn rule_counters_have_bounded_label_cardinality() {
         let series = HealthSeries::default();
         for number in 0..=MAX_RULES {
-            series.judged(&verdict(&format!("rule-{number}")));
+            series.record(&verdict(&format!("rule-{number}")));
         }
-        series.judged(&verdict("rule-0"));
+        series.record(&verdict("rule-0"));
         let mut registry = Registry::with_prefix("navarch");
         series.register(&mut registry);
         let mut text = String::new();

@@ -48,7 +48,7 @@ pub(crate) async fn apply_fleet(
     }
     let present = view.fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     require_admin_for_new_destinations(&call, &present, &wanted)?;
-    let left = |block: &str, name: &str| left(&view.fleet, (block, name), request.force);
+    let left = |block: &str, name: &str| left(&view.fleet, block, name, request.force);
     let changes = navarch_config::diff_with_removal_notes(&present, &wanted, left);
     // A retry goes through the log even without changes, because the first attempt may have applied
     // them.
@@ -173,7 +173,7 @@ fn notifier_destination(notifier: &NotifierSpec) -> String {
 
 /// Describes what happens to the machines of a removed pool or provider, as a suffix for its line
 /// in the diff.
-fn left(fleet: &FleetState, (block, name): (&str, &str), force: bool) -> String {
+fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
     let (machines, verb) = match block {
         "pools" => (fleet.pool_counts(name).occupancy(), "draining"),
         _ => (fleet.machines_at(name), "after terminating"),

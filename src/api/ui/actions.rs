@@ -62,7 +62,7 @@ pub(super) async fn of_node(
     Form(form): Form<ActionForm>,
 ) -> Response {
     let done = async {
-        let principal = admit(&ui, (&headers, &uri), &form)?;
+        let principal = admit(&ui, &headers, &uri, &form)?;
         let mut parameters = BTreeMap::from([("reason".to_owned(), form.reason.clone())]);
         let command = match form.what.as_str() {
             "cordon" => NodeCommandType::Cordon,
@@ -86,7 +86,7 @@ pub(super) async fn of_node(
                 };
                 let path = format!("{OPERATOR}/RepairNode");
                 let done: Result<RepairNodeResponse, _> =
-                    call(&ui, &principal, (&path, &form.request), &request).await;
+                    call(&ui, &principal, &path, &form.request, &request).await;
                 return done.map(|_| None);
             }
             _ => return Err(unclear(&form)),
@@ -97,7 +97,7 @@ pub(super) async fn of_node(
             parameters,
         };
         let done: Result<IssueCommandResponse, _> =
-            call(&ui, &principal, (ISSUE_COMMAND, &form.request), &request).await;
+            call(&ui, &principal, ISSUE_COMMAND, &form.request, &request).await;
         done.map(|_| None)
     };
     match done.await {
@@ -132,7 +132,7 @@ pub(super) async fn of_pool(
     Form(form): Form<ActionForm>,
 ) -> Response {
     let done = async {
-        let principal = admit(&ui, (&headers, &uri), &form)?;
+        let principal = admit(&ui, &headers, &uri, &form)?;
         let (name, reason) = (named.name.clone(), form.reason.clone());
         match (form.what.as_str(), form.nodes) {
             ("scale", Some(nodes)) if form.sure == "yes" => {
@@ -140,7 +140,7 @@ pub(super) async fn of_pool(
                     ScalePoolRequest { name, nodes, reason, ..ScalePoolRequest::default() };
                 let path = format!("{OPERATOR}/ScalePool");
                 let done: Result<ScalePoolResponse, _> =
-                    call(&ui, &principal, (&path, &form.request), &request).await;
+                    call(&ui, &principal, &path, &form.request, &request).await;
                 done.map(drop)
             }
             (what @ ("pause" | "resume"), _) => {
@@ -149,7 +149,7 @@ pub(super) async fn of_pool(
                     PausePoolRequest { name, paused, reason, ..PausePoolRequest::default() };
                 let path = format!("{OPERATOR}/PausePool");
                 let done: Result<PausePoolResponse, _> =
-                    call(&ui, &principal, (&path, &form.request), &request).await;
+                    call(&ui, &principal, &path, &form.request, &request).await;
                 done.map(drop)
             }
             _ => Err(unclear(&form)),
@@ -178,11 +178,7 @@ async fn answer(ui: &Ui, done: Result<(), Status>, page: &str) -> Response {
     Redirect::to(page).into_response()
 }
 
-fn admit(
-    ui: &Ui,
-    (headers, uri): (&HeaderMap, &Uri),
-    form: &ActionForm,
-) -> Result<Principal, Status> {
+fn admit(ui: &Ui, headers: &HeaderMap, uri: &Uri, form: &ActionForm) -> Result<Principal, Status> {
     check_origin(headers, uri)?;
     if form.reason.trim().is_empty() {
         return Err(Status::invalid_argument("enter a reason; it is recorded in the event log"));
@@ -221,7 +217,8 @@ fn check_role(principal: &Principal, path: &str) -> Result<(), Status> {
 pub(super) async fn call<Q: Message, R: Message + Default>(
     ui: &Ui,
     principal: &Principal,
-    (path, request_id): (&str, &str),
+    path: &str,
+    request_id: &str,
     message: &Q,
 ) -> Result<R, Status> {
     check_role(principal, path)?;

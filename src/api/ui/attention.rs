@@ -27,7 +27,7 @@ pub(super) struct Problem {
 }
 
 /// Returns the problems that need attention, most severe first, and the number of nodes left out.
-pub(super) fn wants(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Problem>, usize) {
+pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Problem>, usize) {
     let mut nodes: Vec<(Square, &Arc<Node>)> = ctx
         .fleet
         .nodes()
@@ -48,12 +48,12 @@ pub(super) fn wants(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Pro
         why: why(node, ctx),
     };
     let more = nodes.len().saturating_sub(MAX_LISTED);
-    let mut wants: Vec<Problem> = of_group(group).into_iter().collect();
-    wants.extend(nodes.into_iter().take(MAX_LISTED).map(of_node));
+    let mut problems: Vec<Problem> = of_group(group).into_iter().collect();
+    problems.extend(nodes.into_iter().take(MAX_LISTED).map(of_node));
     for pool in ctx.fleet.pools().filter(|pool| !pool.held_reason.is_empty()) {
         let name = pool.name.as_str();
         if ctx.fleet.pool_counts(name).size() < ctx.fleet.wanted_size(pool) {
-            wants.push(Problem {
+            problems.push(Problem {
                 square: None,
                 name: html! { a href=(pool_url(name)) { (untrusted(name)) } },
                 is: "cannot scale up",
@@ -65,7 +65,7 @@ pub(super) fn wants(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Pro
     for alert in
         ctx.fleet.alerts().filter(|one| one.over.is_none() && !one.key.starts_with("pool-short"))
     {
-        wants.push(Problem {
+        problems.push(Problem {
             square: None,
             name: super::events::about(&alert.subject),
             is: "",
@@ -73,7 +73,7 @@ pub(super) fn wants(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Pro
             why: untrusted(&alert.text),
         });
     }
-    (wants, more)
+    (problems, more)
 }
 
 /// Returns a redundancy problem unless all voters are known to be live.
@@ -108,29 +108,29 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
     }
 }
 
-pub(super) fn list((wants, more): &(Vec<Problem>, usize), now: LogTime) -> Markup {
+pub(super) fn list(problems: &[Problem], more: usize, now: LogTime) -> Markup {
     html! {
         section class="card" id="wants" data-live {
             header { h2 { "Needs attention" } }
-            @if wants.is_empty() { p class="more soft" { "No problems." } }
+            @if problems.is_empty() { p class="more soft" { "No problems." } }
             ul class="wants" {
-                @for want in wants {
+                @for problem in problems {
                     li {
-                        @match want.square {
+                        @match problem.square {
                             Some(square) => (square.alone()),
                             None => span class="sq one" { i class="w" {} },
                         }
                         div {
                             h3 {
-                                span { (want.name) " " @if !want.is.is_empty() { @if want.square.is_some() { "is " } (want.is) } }
-                                @if let Some(at) = want.since { time { (since(at, now)) } }
+                                span { (problem.name) " " @if !problem.is.is_empty() { @if problem.square.is_some() { "is " } (problem.is) } }
+                                @if let Some(at) = problem.since { time { (since(at, now)) } }
                             }
-                            p { (want.why) }
+                            p { (problem.why) }
                         }
                     }
                 }
             }
-            @if *more > 0 { p class="more" { a href="/ui/?only=trouble" { (number(*more as u64)) " more nodes" } } }
+            @if more > 0 { p class="more" { a href="/ui/?only=trouble" { (number(more as u64)) " more nodes" } } }
         }
     }
 }

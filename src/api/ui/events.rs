@@ -87,7 +87,7 @@ pub(super) fn journal(ctx: &PageContext, Query(filter): Query<Filter>) -> Markup
             }
         }
     };
-    page(ctx, ("Events", "/ui/journal"), &main)
+    page(ctx, "Events", "/ui/journal", &main)
 }
 
 fn form(filter: &Filter) -> Markup {

@@ -86,7 +86,7 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Mark
         }
     };
     let main = html! {
-        section class="card enter" { (action_form(ctx, ("confirm", &node_url(id)), &fields)) }
+        section class="card enter" { (action_form(ctx, "confirm", &node_url(id), &fields)) }
     };
     bare("Confirm the uncordon", &main)
 }

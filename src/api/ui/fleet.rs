@@ -34,8 +34,8 @@ pub(super) fn fleet(
     if ctx.fleet.pools().next().is_none() && ctx.fleet.node_count() == 0 {
         return empty(ctx, group);
     }
-    let wants = attention::wants(ctx, group);
-    let title = match wants.0.len() + wants.1 {
+    let (problems, more) = attention::problems(ctx, group);
+    let title = match problems.len() + more {
         0 => "No problems".to_owned(),
         count => format!("{} attention", counted(count, "problem needs", "problems need")),
     };
@@ -45,7 +45,7 @@ pub(super) fn fleet(
             (key_metrics(ctx))
         }
         div class="columns fleet" {
-            (attention::list(&wants, ctx.now))
+            (attention::list(&problems, more, ctx.now))
             (machines(ctx, params))
             section class="card" id="news" data-live {
                 header { h2 { "Recent events" } }
@@ -54,7 +54,7 @@ pub(super) fn fleet(
             }
         }
     };
-    page(ctx, (&title, "/ui/"), &main)
+    page(ctx, &title, "/ui/", &main)
 }
 
 fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {
@@ -117,8 +117,8 @@ fn machines(ctx: &PageContext, params: &FleetParams) -> Markup {
                 }
             }
             @if params.by == "zone" { (by_zone(ctx, unit)) } @else {
-                @for pool in ctx.fleet.pools() { (one_pool(ctx, pool, (params, unit))) }
-                (standalone(ctx, (params, unit)))
+                @for pool in ctx.fleet.pools() { (one_pool(ctx, pool, params, unit)) }
+                (standalone(ctx, params, unit))
             }
             (legend())
         }
@@ -174,7 +174,7 @@ fn zone_of(provider: &str, region: &str, zone: &str) -> String {
         .join(" / ")
 }
 
-pub(super) fn bands(zones: &Zones, (unit, wanted): (usize, u32)) -> Markup {
+pub(super) fn bands(zones: &Zones, unit: usize, wanted: u32) -> Markup {
     html! {
         div class="zones" {
             @for (zone, squares) in zones {
@@ -189,7 +189,7 @@ pub(super) fn bands(zones: &Zones, (unit, wanted): (usize, u32)) -> Markup {
     }
 }
 
-fn one_pool(ctx: &PageContext, pool: &Pool, (params, unit): (&FleetParams, usize)) -> Markup {
+fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -> Markup {
     let name = pool.name.as_str();
     let only_trouble = params.only == "trouble";
     let zones = zones(ctx, name, only_trouble);
@@ -208,7 +208,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, (params, unit): (&FleetParams, usize
                 @if let Some(spec) = spec { p class="soft" { (untrusted(&spec.instance_type)) } }
             }
             div {
-                (bands(&zones, (unit, if only_trouble { 0 } else { short })))
+                (bands(&zones, unit, if only_trouble { 0 } else { short }))
                 p { (state_of(pool, short)) }
             }
             div class="day" {
@@ -237,7 +237,7 @@ pub(super) fn state_of(pool: &Pool, short: u32) -> Markup {
 }
 
 /// Renders the section for nodes that belong to no pool.
-fn standalone(ctx: &PageContext, (params, unit): (&FleetParams, usize)) -> Markup {
+fn standalone(ctx: &PageContext, params: &FleetParams, unit: usize) -> Markup {
     let zones = zones_of_standalone(ctx, params.only == "trouble");
     if zones.is_empty() {
         return Markup::default();
@@ -245,7 +245,7 @@ fn standalone(ctx: &PageContext, (params, unit): (&FleetParams, usize)) -> Marku
     html! {
         section class="pool" {
             div class="name" { h3 { "standalone" } p class="soft" { "monitored, never terminated" } }
-            div { (bands(&zones, (unit, 0))) }
+            div { (bands(&zones, unit, 0)) }
         }
     }
 }
@@ -299,5 +299,5 @@ fn empty(ctx: &PageContext, group: &ListReplicasResponse) -> Markup {
             }
         }
     };
-    page(ctx, ("No pools yet", "/ui/"), &main)
+    page(ctx, "No pools yet", "/ui/", &main)
 }

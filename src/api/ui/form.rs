@@ -10,7 +10,7 @@ use super::page::PageContext;
 /// submission"), so the first button is a hidden no-op: the method `dialog` sends no request ("Form
 /// submission algorithm"). A disabled button would not be enough, because Chromium skips it when
 /// Enter is pressed on a checkbox.
-pub(super) fn action_form(ctx: &PageContext, (id, url): (&str, &str), fields: &Markup) -> Markup {
+pub(super) fn action_form(ctx: &PageContext, id: &str, url: &str, fields: &Markup) -> Markup {
     html! {
         form class="stack" id=(id) action=(url) method="post" {
             button class="hidden" formmethod="dialog" formnovalidate tabindex="-1" aria-hidden="true" {}

@@ -165,7 +165,7 @@ async fn show_fleet(
     let wanted = params.find.trim().to_owned();
     if wanted.is_empty() {
         let path = uri.path_and_query().map_or("", |path| path.as_str());
-        let page = ui.shared.get(&ui, (path, &headers), (ctx, params)).await;
+        let page = ui.shared.get(&ui, path, &headers, ctx, params).await;
         return page.map(|page| page.into_response()).map_err(|status| failed(&status));
     }
     let has_gpu = |node: &&Arc<navarch_fleet::Node>| {
@@ -205,7 +205,7 @@ async fn show_node(
     let path = "/navarch.OperatorService/GetNodeMetrics";
     // Only the leader has GPU metrics. If the call fails, the page shows them as not reported.
     let metrics: Result<GetNodeMetricsResponse, _> =
-        actions::call(&ui, &ctx.principal, (path, ""), &request).await;
+        actions::call(&ui, &ctx.principal, path, "", &request).await;
     Ok(node::node(&ctx, &node, &metrics.unwrap_or_default()))
 }
 

@@ -62,7 +62,7 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
             (facts(ctx, node))
         }
     };
-    page(ctx, (id, "/ui/"), &main)
+    page(ctx, id, "/ui/", &main)
 }
 
 /// Describes whether the node accepts work, and if not, why.
@@ -108,7 +108,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
     let reason = html! { input name="reason" required maxlength="500" autocomplete="off" placeholder="Reason, recorded in the event log"; };
     html! {
         section class="card acts" id="acts" {
-            (action_form(ctx, ("act", &node_url(id)), &html! { label { "Actions" (reason) } }))
+            (action_form(ctx, "act", &node_url(id), &html! { label { "Actions" (reason) } }))
             (fieldset(ctx, &html! {
                 div class="buttons" {
                     @if is_active { button form="act" name="do" value="cordon" { "Cordon" } }
@@ -116,7 +116,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
                     button form="act" name="do" value="drain" { "Drain" }
                     details {
                         summary class="main" { "Replace now" }
-                        (action_form(ctx, ("replace", &node_url(id)), &html! {
+                        (action_form(ctx, "replace", &node_url(id), &html! {
                             label { "Reason for replacing" (reason) }
                             label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, terminate any job running on this node" }
                             button class="main" name="do" value="replace" { "Replace " (untrusted(id)) }

@@ -100,7 +100,7 @@ impl PageContext {
 }
 
 /// Renders a complete page with navigation, banners and footer.
-pub(super) fn page(ctx: &PageContext, (title, current): (&str, &str), main: &Markup) -> Markup {
+pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Markup) -> Markup {
     let status = ctx.api.replica().status();
     let link = |path: &str, name: &str| {
         let is_current = (path == current).then_some("page");

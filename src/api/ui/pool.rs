@@ -37,7 +37,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
             div {
                 section class="card" id="machines" data-live {
                     header { h2 { "Nodes" } span { (untrusted(&info.instance_type)) } }
-                    div class="large" { (bands(&zones(ctx, name, false), (unit(info.nodes as usize), short))) }
+                    div class="large" { (bands(&zones(ctx, name, false), unit(info.nodes as usize), short)) }
                 }
                 section class="card" id="day" data-live {
                     header { h2 { "Last 24 hours" } span { "size and target" } }
@@ -52,7 +52,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
             div { (actions(ctx, &info)) (costs(ctx, name)) }
         }
     };
-    page(ctx, (name, "/ui/"), &main)
+    page(ctx, name, "/ui/", &main)
 }
 
 fn utilization(ctx: &PageContext, name: &str) -> Markup {
@@ -72,13 +72,13 @@ fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Markup {
     html! {
         section class="card" {
             header { h2 { "Actions" } }
-            (action_form(ctx, ("scale", &pool_url(name)), &html! {
+            (action_form(ctx, "scale", &pool_url(name), &html! {
                 label { "Nodes" input type="number" name="nodes" required min=(info.min_nodes) max=(info.max_nodes) value=(info.target); }
                 label { "Reason" input name="reason" required maxlength="500" autocomplete="off" placeholder="Recorded in the event log"; }
                 label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, even if this terminates instances" }
                 button class="main" name="do" value="scale" { "Scale" }
             }))
-            (action_form(ctx, ("pause-pool", &pool_url(name)), &html! {
+            (action_form(ctx, "pause-pool", &pool_url(name), &html! {
                 label { "Reason" input name="reason" required maxlength="500" autocomplete="off" placeholder="Recorded in the event log"; }
                 button name="do" value=(pause.0) { (pause.1) }
             }))

@@ -13,7 +13,7 @@ use crate::redundancy::{self, Outlook, Redundancy, ReplicaState, known_lag, neve
 /// local state.
 pub(super) async fn list(ui: &Ui, ctx: &PageContext) -> ListReplicasResponse {
     let path = "/navarch.ReplicaService/ListReplicas";
-    let listed = actions::call(ui, &ctx.principal, (path, ""), &ListReplicasRequest {}).await;
+    let listed = actions::call(ui, &ctx.principal, path, "", &ListReplicasRequest {}).await;
     listed.map_or_else(|_| ui.api.replica_list(), redundancy::with_states)
 }
 
@@ -80,7 +80,7 @@ pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Marku
         }
         (weaknesses(ctx))
     };
-    page(ctx, (title, "/ui/replicas"), &main)
+    page(ctx, title, "/ui/replicas", &main)
 }
 
 fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {

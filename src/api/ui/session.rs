@@ -71,7 +71,7 @@ pub(super) fn open(
     };
     let secret = secret.map_or_else(|| token.trim(), |(_, secret)| secret);
     let until = gate.api.store.log_time_ms() + SESSION_MS;
-    let signature = signature(gate, (&who, until), blake3::hash(secret.as_bytes()).as_bytes());
+    let signature = signature(gate, &who, until, blake3::hash(secret.as_bytes()).as_bytes());
     let (name, secure) = if is_secure { (SECURE, "; Secure") } else { (PLAIN, "") };
     let age_s = SESSION_MS / 1_000;
     let cookie = format!(
@@ -114,7 +114,7 @@ fn principal(gate: &TokenAuthorizer, session: &str, now: LogTime) -> Option<Prin
     let (until, given) = rest.split_once('.')?;
     let until = until.parse().ok().filter(|until| *until > now.as_ms())?;
     let is_of = |hash: &[u8; 32]| {
-        bool::from(signature(gate, (who, until), hash).as_bytes().ct_eq(given.as_bytes()))
+        bool::from(signature(gate, who, until, hash).as_bytes().ct_eq(given.as_bytes()))
     };
     let is_of_secret =
         |secret: &SecretString| is_of(blake3::hash(secret.expose_secret().as_bytes()).as_bytes());
@@ -136,7 +136,7 @@ fn principal(gate: &TokenAuthorizer, session: &str, now: LogTime) -> Option<Prin
     }
 }
 
-fn signature(gate: &TokenAuthorizer, (who, until): (&str, u64), hash: &[u8; 32]) -> String {
+fn signature(gate: &TokenAuthorizer, who: &str, until: u64, hash: &[u8; 32]) -> String {
     let mut material = gate.session_key().to_vec();
     material.extend_from_slice(hash);
     let key = blake3::derive_key(CONTEXT, &material);

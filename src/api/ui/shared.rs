@@ -48,8 +48,10 @@ impl SharedPages {
     pub(super) async fn get(
         &self,
         ui: &Ui,
-        (path, headers): (&str, &HeaderMap),
-        (ctx, params): (PageContext, FleetParams),
+        path: &str,
+        headers: &HeaderMap,
+        ctx: PageContext,
+        params: FleetParams,
     ) -> Result<Html<Bytes>, Status> {
         let shown = headers.get(APPLIED_INDEX).and_then(|index| index.to_str().ok()?.parse().ok());
         let shown = shown.unwrap_or(ctx.index);

@@ -198,7 +198,7 @@ impl Acceptor {
         let Some(worker) = self.workers.iter().min_by_key(|worker| worker.open()) else {
             return false;
         };
-        if let Err(error) = worker.take((stream, from), permit, self.cut_off.clone()) {
+        if let Err(error) = worker.take(stream, from, permit, self.cut_off.clone()) {
             debug!(%error, "a connection could not be served");
         }
         true

@@ -43,7 +43,8 @@ impl Worker {
     /// Serves `stream` until it closes or `cut_off` is canceled, then releases `permit`.
     pub(super) fn take(
         self: &Arc<Self>,
-        (stream, from): (Stream, ClientAddress),
+        stream: Stream,
+        from: ClientAddress,
         permit: OwnedSemaphorePermit,
         cut_off: CancellationToken,
     ) -> io::Result<()> {

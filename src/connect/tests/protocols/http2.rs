@@ -85,8 +85,8 @@ fn wrong_frames() -> Vec<(&'static str, Vec<u8>)> {
             "bad Huffman codes",
             frame(HEADERS, END_HEADERS, 1, &[0, 0x84, 0xff, 0xff, 0xff, 0xff, 0]),
         ),
-        ("a frame of 16 MiB", framed(0xff_ffff, (DATA, 0, 1), &[0; 64])),
-        ("a frame over the maximum size", framed(16_385, (HEADERS, END_HEADERS, 1), &[0; 64])),
+        ("a frame of 16 MiB", framed(0xff_ffff, DATA, 0, 1, &[0; 64])),
+        ("a frame over the maximum size", framed(16_385, HEADERS, END_HEADERS, 1, &[0; 64])),
     ]
 }
 

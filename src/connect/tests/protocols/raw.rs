@@ -35,11 +35,11 @@ const FLOOD_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Encodes a frame with the correct length.
 pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
-    framed(u32::try_from(payload.len()).unwrap(), (kind, flags, stream), payload)
+    framed(u32::try_from(payload.len()).unwrap(), kind, flags, stream, payload)
 }
 
 /// Encodes a frame that declares `length` bytes, regardless of the payload's size.
-pub(crate) fn framed(length: u32, (kind, flags, stream): (u8, u8, u32), payload: &[u8]) -> Vec<u8> {
+pub(crate) fn framed(length: u32, kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut bytes = length.to_be_bytes()[1..].to_vec();
     bytes.extend([kind, flags]);
     bytes.extend(stream.to_be_bytes());
