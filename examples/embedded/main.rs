@@ -8,15 +8,15 @@
 //! | `backlog` | a `MetricsSource`, and an `Autoscaler` that uses it |
 //! | `racks` | a `Provider` |
 //! | `scheduler` | a `Notifier` |
-//! | `diary` | a `NodeHealthObserver` and `InstanceObserver` |
-//! | `house` | simulated agents, which call the replica's API like real ones |
+//! | `recorder` | a `NodeHealthObserver` and `InstanceObserver` |
+//! | `simulation` | simulated agents, which call the replica's API like real ones |
 //! | `fleet.yaml` | the configuration |
 
 mod backlog;
-mod diary;
-mod house;
 mod racks;
+mod recorder;
 mod scheduler;
+mod simulation;
 
 use std::{error::Error, sync::Arc, time::Duration};
 
@@ -30,10 +30,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     backlog::{Backlog, Jobs},
-    diary::EventRecorder,
-    house::Simulation,
     racks::Racks,
+    recorder::EventRecorder,
     scheduler::Scheduler,
+    simulation::Simulation,
 };
 
 /// Monday, 2 March 2026, 06:00 UTC.
@@ -44,7 +44,8 @@ const MINUTE: Duration = Duration::from_secs(60);
 async fn main() -> Result<(), Box<dyn Error>> {
     let data_dir = tempfile::tempdir()?;
     let time = FakeClock::new(START_MS);
-    let (jobs, racks, diary) = (Jobs::default(), Arc::<Racks>::default(), EventRecorder::default());
+    let (jobs, racks, recorder) =
+        (Jobs::default(), Arc::<Racks>::default(), EventRecorder::default());
     let scheduler = Scheduler::default();
 
     let mut options = Options::new(config::parse(include_str!("fleet.yaml"), "fleet.yaml")?);
@@ -56,14 +57,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .metrics_source(Arc::new(jobs.clone()))
         .autoscaler("training", Arc::new(Backlog))
         .notifier(Arc::new(scheduler.clone()))
-        .health_observer(Arc::new(diary.clone()))
-        .instance_observer(Arc::new(diary.clone()));
+        .health_observer(Arc::new(recorder.clone()))
+        .instance_observer(Arc::new(recorder.clone()));
 
     let server = Server::start(options).await?;
-    let mut house = Simulation::new(time, racks, server.address())?;
+    let mut simulation = Simulation::new(time, racks, server.address())?;
     let stop = CancellationToken::new();
     let scenario = async {
-        let result = run_scenario(&mut house, &jobs, &diary).await;
+        let result = run_scenario(&mut simulation, &jobs, &recorder).await;
         stop.cancel();
         result
     };
@@ -76,47 +77,53 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
 /// Runs the scenario. Each step prints the fleet time that it took.
 async fn run_scenario(
-    house: &mut Simulation,
+    simulation: &mut Simulation,
     jobs: &Jobs,
-    diary: &EventRecorder,
+    recorder: &EventRecorder,
 ) -> Result<(), Box<dyn Error>> {
-    house.opened().await?;
-    house.mute("rack-3");
+    simulation.opened().await?;
+    simulation.mute("rack-3");
     let one = |_: &Simulation, pool: &PoolInfo| pool.running == 1;
-    house.until("the minimum of one machine is running", 10 * MINUTE, one).await?;
+    simulation.until("the minimum of one machine is running", 10 * MINUTE, one).await?;
 
     jobs.set(35);
-    house.until("35 jobs: the target is 5", 5 * MINUTE, |_, pool| pool.target == 5).await?;
-    house
-        .until("four more machines are launched", 5 * MINUTE, |house, _| house.machines() == 5)
+    simulation.until("35 jobs: the target is 5", 5 * MINUTE, |_, pool| pool.target == 5).await?;
+    simulation
+        .until("four more machines are launched", 5 * MINUTE, |simulation, _| {
+            simulation.machines() == 5
+        })
         .await?;
-    let explained = house.explain().await?;
+    let explained = simulation.explain().await?;
     println!("      explain: {}", explained.summary);
     let decided = "x-backlog: 35 jobs: 1 to 5";
     let logged = explained.events.iter().any(|event| event.reason == decided);
     assert!(logged, "not in the event log: {decided}; {:?}", explained.events);
     assert_eq!(explained.reproduced, Some(true), "the same metrics must give the same decision");
 
-    house.report_xid("rack-1", 79).await?;
+    simulation.report_xid("rack-1", 79).await?;
     let unhealthy = "rack-1 went from healthy to unhealthy";
-    house.until("an XID is reported", 5 * MINUTE, |_, _| diary.has(unhealthy)).await?;
+    simulation.until("an XID is reported", 5 * MINUTE, |_, _| recorder.has(unhealthy)).await?;
     let stale = "rack-3 is stale";
-    house.until("a machine's agent never starts", 20 * MINUTE, |_, _| diary.has(stale)).await?;
-    house.until("a replacement is launched", 5 * MINUTE, |_, pool| pool.running == 5).await?;
+    simulation
+        .until("a machine's agent never starts", 20 * MINUTE, |_, _| recorder.has(stale))
+        .await?;
+    simulation.until("a replacement is launched", 5 * MINUTE, |_, pool| pool.running == 5).await?;
 
     jobs.set(0);
     let cools =
         |_: &Simulation, pool: &PoolInfo| pool.reason.starts_with("x-backlog: cooling down");
-    house.until("no jobs: the cooldown delays scaling down", 5 * MINUTE, cools).await?;
-    let pool = house.pool().await?;
+    simulation.until("no jobs: the cooldown delays scaling down", 5 * MINUTE, cools).await?;
+    let pool = simulation.pool().await?;
     println!("      reason: {}", pool.reason);
     assert_eq!(pool.target, 5, "the cooldown must also apply to a custom autoscaler");
 
     let rested = |_: &Simulation, pool: &PoolInfo| pool.target == 1;
-    house.until("the cooldown is over: the target is 1", 61 * MINUTE, rested).await?;
-    house
-        .until("four machines are terminated", 10 * MINUTE, |house, _| house.machines() == 1)
+    simulation.until("the cooldown is over: the target is 1", 61 * MINUTE, rested).await?;
+    simulation
+        .until("four machines are terminated", 10 * MINUTE, |simulation, _| {
+            simulation.machines() == 1
+        })
         .await?;
-    assert!(!house.runs("rack-1"), "the unhealthy machine must be terminated first");
+    assert!(!simulation.runs("rack-1"), "the unhealthy machine must be terminated first");
     Ok(())
 }

@@ -13,7 +13,7 @@
 //! | context | `call`: [`Api`] and the per-call context that a handler receives |
 //! | handlers | `agent`, `operator`, `cluster`: one service each, with one file per method |
 //! | routing | `dispatch::routes` (the method table), `dispatch::dispatcher`, `dispatch::relay` |
-//! | entry points | `auth::authorizer`, `endpoints` (probes, metrics, event stream), `ui` |
+//! | entry points | `auth::authorizer`, `endpoints` (probes, events), `metrics::registry`, `ui` |
 
 mod agent;
 mod auth;

@@ -92,6 +92,7 @@ pub(super) async fn no_such_path(uri: Uri) -> Response<Body> {
     not_found(&uri)
 }
 
+/// Returns the 404 response for a path that nothing serves.
 pub fn not_found(uri: &Uri) -> Response<Body> {
     let text = format!("nothing is served at {}", uri.path());
     negotiation_failure(StatusCode::NOT_FOUND, &text)

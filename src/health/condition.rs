@@ -20,8 +20,8 @@ pub(super) fn compile(
     rule: &RuleText,
     patterns: &mut Patterns,
 ) -> Option<Program> {
-    let refuse = |place: (usize, usize), message: &str| {
-        let span = position::in_file(report, &rule.span, &rule.condition, place);
+    let refuse = |point: (usize, usize), message: &str| {
+        let span = position::in_file(report, &rule.span, &rule.condition, point);
         let message = format!("rule `{}`: {}", rule.name, one_line(message));
         report.problem(&format!("{}.condition", rule.path), span, message);
     };
@@ -30,8 +30,8 @@ pub(super) fn compile(
         Err(errors) => {
             for error in errors.errors.iter().take(MAX_REPORTED_ERRORS) {
                 let (line, column) = error.pos;
-                let place = (usize::try_from(line), usize::try_from(column));
-                refuse((place.0.unwrap_or(1), place.1.unwrap_or(1)), &error.msg);
+                let one_based = |number| usize::try_from(number).unwrap_or(1);
+                refuse((one_based(line), one_based(column)), &error.msg);
             }
             return None;
         }

@@ -108,7 +108,7 @@ impl DecidingRule {
 /// Formats an event as a suffix for a reason, such as `, GPU 3, xid: GPU has fallen off the bus`.
 pub(super) fn describe(event: &HealthEvent) -> String {
     let kind = event::type_name(event.event_type());
-    let place = match event.gpu_index {
+    let location = match event.gpu_index {
         index if index < 0 => String::new(),
         index => format!(", GPU {index}"),
     };
@@ -116,5 +116,5 @@ pub(super) fn describe(event: &HealthEvent) -> String {
         "" => String::new(),
         message => format!(": {message}"),
     };
-    format!("{place}, {kind}{message}")
+    format!("{location}, {kind}{message}")
 }

@@ -76,15 +76,17 @@ rules:
 "#;
 
 /// A seed policy that consists mostly of comments, so that many mutations still compile.
-const XIDS: &str = r#"# What this fleet makes of the errors of its GPUs. Whoever changes it tries it first, on the events of a bad day:
+const XIDS: &str = r#"# The GPU error policy of this fleet. Test every change first, against the events of a past incident:
 #
-#   navarch policy test -f policy.yaml --event @bad-day.json
+#   navarch policy test -f policy.yaml --event @incident.json
 #
-# and then puts it into effect with `navarch apply`, which tells every replica. A rule that is new is on trial for a week: it has
-# `shadow: true`, and the journal says what it would have done. After that week somebody looks at the journal, and decides.
+# Then run `navarch apply`, which updates every replica. A new rule runs for a week with
+# `shadow: true`, and the event log shows what it would have done. After that week, an operator
+# reviews the event log and decides whether to enable the rule.
 #
-# The rack with the old risers reports row remaps more often than the others. A reset takes a minute there and helps every time, so
-# its GPUs are reset at once. The links of the other racks are seen to by the people who built them, and no node leaves for one.
+# The rack with the old risers reports row remaps more often than the others. A reset takes a minute
+# there and always helps, so its GPUs are reset immediately. The vendor maintains the links of the
+# other racks, so a link error does not take a node out of service.
 version: v1
 xid_actions: {63: reset-gpu, 74: none}
 rules:

@@ -80,12 +80,15 @@ pub enum Problem {
 /// A problem that DCGM reports for one GPU.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Incident {
+    /// The index of the GPU.
     pub gpu: i32,
     /// The health system as `dcgmi` names it, such as `Memory system`.
     pub system: String,
     /// DCGM's result for the whole system, in lowercase.
     pub result: String,
+    /// The classification of the message.
     pub problem: Problem,
+    /// DCGM's message.
     pub text: String,
 }
 

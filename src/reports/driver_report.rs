@@ -18,13 +18,16 @@ const BOOTING: &str = "booting";
 /// The GPU driver's state as reported by an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DriverReport {
+    /// The driver is loaded and responds.
     Running,
+    /// The driver is missing or has failed.
     Down(DriverDown),
 }
 
 /// Details of a GPU driver that is not running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DriverDown {
+    /// The error that the agent received when it tried to use the driver.
     pub reason: String,
     /// Whether the driver's library is present.
     pub is_installed: bool,
@@ -35,6 +38,7 @@ pub struct DriverDown {
 }
 
 impl DriverReport {
+    /// Encodes the report as the details of a health check result.
     pub fn details(&self) -> HashMap<String, String> {
         let Self::Down(down) = self else {
             return [(STATE.to_owned(), "running".to_owned())].into();

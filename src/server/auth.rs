@@ -23,7 +23,7 @@ pub(super) fn gate(
     let mut gate = TokenAuthorizer::new(Arc::clone(api), tokens())
         .with_replica_addresses(replica_addresses)
         .with_browser_hosts(&[&replica.external_address, &replica.advertise_address])
-        .requiring_tokens(options.plugins.further.access.require_token)
+        .requiring_tokens(options.plugins.extra.access.require_token)
         .with_old_tokens(old_tokens())
         .with_join_key(super::delivery::join_key(options));
     if let Some((secret, replica)) = super::local_admin::token(options) {
@@ -35,8 +35,8 @@ pub(super) fn gate(
     ];
     api.set_security_settings(SecuritySettings {
         open: gate.is_open(),
-        metrics_open: options.plugins.further.access.metrics != MetricsAccess::Token,
-        metrics_anonymous: options.plugins.further.access.metrics == MetricsAccess::Anonymous,
+        metrics_open: options.plugins.extra.access.metrics != MetricsAccess::Token,
+        metrics_anonymous: options.plugins.extra.access.metrics == MetricsAccess::Anonymous,
         agents_share_token: tokens().agent.is_some(),
         peers_in_the_clear: replica.tls.is_none(),
         certificates: certificates.into_iter().flatten().collect(),

@@ -22,7 +22,7 @@ pub(super) fn add(
     store: &FleetStore,
     outcomes: Arc<Outcomes>,
 ) -> ControllerSet {
-    let Some(config) = options.plugins.further.backup.clone().map(with_absolute_paths) else {
+    let Some(config) = options.plugins.extra.backup.clone().map(with_absolute_paths) else {
         return controllers;
     };
     let name = options.config.replica.name.clone();

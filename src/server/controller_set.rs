@@ -45,7 +45,7 @@ pub(super) fn make(
     let plugins = options.plugins.clone();
     let environment: Environment = super::auth::outbound_environment();
     let notifier = plugins.notifier.clone();
-    let rules = plugins.further.secrets.clone();
+    let rules = plugins.extra.secrets.clone();
     let channels = channels(clock.clone(), Arc::clone(&environment), rules.clone(), notifier);
     let schedulers = schedulers(clock.clone(), Arc::clone(&environment), rules.clone());
     let notifiers = Arc::new(Notifiers::built_by(channels).with_schedulers(schedulers));

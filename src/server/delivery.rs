@@ -20,7 +20,7 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
     };
     let ca = private_ca(&options.config.replica).unwrap_or_default();
     let group = GroupAddress { servers: Arc::new(servers), ca: ca.into() };
-    let key_is_local = options.plugins.further.join_key.is_none();
+    let key_is_local = options.plugins.extra.join_key.is_none();
     AgentDelivery { group: Some(group), join_key: join_key(options), key_is_local }
 }
 
@@ -28,7 +28,7 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
 /// key if none is configured. Larger groups need the same file on every replica.
 pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
     let replica = &options.config.replica;
-    let path = match &options.plugins.further.join_key {
+    let path = match &options.plugins.extra.join_key {
         Some(path) => path.clone(),
         None if replica.initial_replicas.len() > 1 => return None,
         None => {

@@ -3,6 +3,7 @@
 //! the port, stop the log.
 
 mod agent_launcher;
+mod api_service;
 mod auth;
 mod backup;
 mod certificates;
@@ -20,18 +21,18 @@ mod seed;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use navarch_api::{Api, ApiParts, Dispatcher, RelayedCalls, TokenAuthorizer};
+use navarch_api::{Api, ApiParts, Dispatcher, RelayedCalls};
 use navarch_cluster::{Leadership, Replica, ReplicaParts, StartError, StopReason};
-use navarch_config::{MetricsAccess, ReplicaConfig};
+use navarch_config::ReplicaConfig;
 use navarch_connect::{
-    Bridge, BridgeParts, Limits, MethodTable, MethodTableError,
+    Bridge, MethodTableError,
     listener::{
         ListenError, Listener, ListenerConfig, ListenerCounts, PublicCertificate, TlsError,
     },
 };
 use navarch_health::{Policy, PolicyError};
 use navarch_host::TaskHandle;
-use navarch_scaling::{Autoscalers, metrics_source::Heartbeats};
+use navarch_scaling::Autoscalers;
 use navarch_store::{
     FleetMachine, FleetStore,
     leader::{Leader, LeaderParts, Reports},
@@ -116,7 +117,7 @@ impl Server {
     pub async fn start(mut options: Options) -> Result<Self, ServerError> {
         Policy::compile(&options.config.fleet.policy_yaml, 0)?;
         let tokens = auth::tokens();
-        let access = options.plugins.further.access;
+        let access = options.plugins.extra.access;
         if tokens.agent.is_some() && tokens.operator.is_none() && !access.require_token {
             return Err(ServerError::AgentTokenAlone);
         }
@@ -242,17 +243,11 @@ impl Assembly {
         let (services, keep_health) = navarch_api::services(&api, stopping.clone())?;
         relayed.connect(Arc::clone(&api));
         let dispatcher = Dispatcher::new(Arc::clone(&api), services, &host.spawner);
-        let gate = auth::gate(&api, options, certificates.problems.clone());
-        let bridge = bridge(&api, gate, options, dispatcher, &host, closing.clone())?;
-        let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
-        let sampling = metrics::follow(
-            store.clone(),
-            Arc::clone(&heartbeats),
-            autoscalers.clone(),
-            stopping.clone(),
-        );
-        let rules = options.plugins.further.secrets.clone();
-        let metrics = metrics::sources(&host, heartbeats, options.plugins.metrics()?, rules);
+        let problems = certificates.problems.clone();
+        let bridge =
+            api_service::build(&api, options, &host, dispatcher, problems, closing.clone())?;
+        let (metrics, sampling) =
+            metrics::build(options, &host, &store, &liveness, &autoscalers, &stopping)?;
         let handles = controller_set::ControllerHandles {
             liveness: Arc::clone(&liveness),
             metrics,
@@ -324,39 +319,6 @@ impl Assembly {
         }
     }
 }
-
-/// Builds the API port's service: the RPC methods, probes, event stream, binary download and web
-/// UI.
-fn bridge(
-    api: &Arc<Api>,
-    gate: Arc<TokenAuthorizer>,
-    options: &Options,
-    dispatcher: Dispatcher,
-    host: &Host,
-    stopping: CancellationToken,
-) -> Result<Bridge, ServerError> {
-    let events = navarch_api::event_stream(Arc::clone(api), Arc::clone(&gate))?;
-    let probes = match options.plugins.further.access.metrics {
-        MetricsAccess::Token => navarch_api::probes_behind(Arc::clone(api), Arc::clone(&gate)),
-        MetricsAccess::Open | MetricsAccess::Anonymous => navarch_api::probes(Arc::clone(api)),
-    };
-    let program = navarch_api::program(Arc::clone(&gate));
-    let ui = navarch_api::ui(Arc::clone(api), Arc::clone(&gate), dispatcher.clone());
-    Ok(Bridge::new(BridgeParts {
-        methods: MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES)?,
-        routes: dispatcher.into_routes(),
-        plain: probes.merge(events).merge(program).merge(ui),
-        gate,
-        limits: Limits::default(),
-        clock: host.clock.clone(),
-        spawner: Arc::clone(&host.spawner),
-        stopping,
-    }))
-}
-
-/// The services that Connect clients can call.
-const SERVICES: [&str; 3] =
-    ["navarch.ControlPlaneService", "navarch.OperatorService", "navarch.ReplicaService"];
 
 /// Converts `options` to the configuration of the Raft replica.
 #[doc(hidden)]

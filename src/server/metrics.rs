@@ -6,14 +6,31 @@ use navarch_scaling::{
     Autoscalers,
     metrics_source::{self, Heartbeats, MetricsSource, Prometheus, Sources},
 };
-use navarch_store::FleetStore;
+use navarch_store::{FleetStore, liveness::Liveness};
 use tokio_util::sync::CancellationToken;
 
-use super::host::Host;
+use super::{Host, Options, PluginError};
+
+/// Returns the pool metrics sources, and the task that samples utilization for them until `stop` is
+/// canceled.
+pub(super) fn build(
+    options: &Options,
+    host: &Host,
+    store: &FleetStore,
+    liveness: &Arc<Liveness>,
+    autoscalers: &Autoscalers,
+    stop: &CancellationToken,
+) -> Result<(Arc<Sources>, impl Future<Output = ()> + use<>), PluginError> {
+    let heartbeats = Arc::new(Heartbeats::new(Arc::clone(liveness)));
+    let sampling =
+        follow(store.clone(), Arc::clone(&heartbeats), autoscalers.clone(), stop.clone());
+    let rules = options.plugins.extra.secrets.clone();
+    Ok((sources(host, heartbeats, options.plugins.metrics()?, rules), sampling))
+}
 
 /// Returns the pool metrics sources: the built-in ones, followed by those of the embedding
 /// application.
-pub(super) fn sources(
+fn sources(
     host: &Host,
     heartbeats: Arc<Heartbeats>,
     own: &[Arc<dyn MetricsSource>],
@@ -28,7 +45,7 @@ pub(super) fn sources(
 
 /// Samples pool utilization from the log's liveness digests while this replica is a follower. After
 /// an election, a predictive autoscaler then already has the last minutes of history.
-pub(super) async fn follow(
+async fn follow(
     store: FleetStore,
     heartbeats: Arc<Heartbeats>,
     autoscalers: Autoscalers,

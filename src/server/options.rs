@@ -27,9 +27,9 @@ impl Options {
     ///
     /// Returns a [`ConfigError`] that lists every problem and its location.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let (config, further) = navarch_config::load_whole(path.as_ref())?;
+        let (config, extra) = navarch_config::load_whole(path.as_ref())?;
         let mut options = Self::new(config);
-        options.plugins.further = further;
+        options.plugins.extra = extra;
         Ok(options)
     }
 

@@ -28,7 +28,7 @@ pub struct Plugins {
     pub(super) observers: Observers,
     pub(super) clock: Option<Clock>,
     /// Settings from the configuration file that have no other field in the options.
-    pub(super) further: ExtraConfig,
+    pub(super) extra: ExtraConfig,
 }
 
 /// An invalid plugin set, which prevents the replica from starting.
@@ -116,7 +116,7 @@ impl Plugins {
     /// [`Options::load`](super::Options::load) sets the schedule from the configuration file.
     #[must_use]
     pub fn backup(mut self, schedule: BackupConfig) -> Self {
-        self.further.backup = Some(schedule);
+        self.extra.backup = Some(schedule);
         self
     }
 
@@ -127,9 +127,9 @@ impl Plugins {
 
     /// Returns the custom metrics sources, after checking that their names are valid and unique.
     pub(super) fn metrics(&self) -> Result<&[Arc<dyn MetricsSource>], PluginError> {
-        for (place, source) in self.metrics.iter().enumerate() {
+        for (position, source) in self.metrics.iter().enumerate() {
             check_custom_name("metrics source", source.name())?;
-            if self.metrics[..place].iter().any(|other| other.name() == source.name()) {
+            if self.metrics[..position].iter().any(|other| other.name() == source.name()) {
                 return Err(PluginError::SameSource(source.name().to_owned()));
             }
         }
@@ -151,7 +151,7 @@ impl fmt::Debug for Plugins {
             .field("notifier", &self.notifier.is_some())
             .field("observers", &self.observers)
             .field("clock", &self.clock)
-            .field("further", &self.further)
+            .field("extra", &self.extra)
             .finish()
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn for_operators(options: &Options, host: &Host) -> ProviderSource {
         environment: super::auth::outbound_environment(),
         own: options.plugins.providers.clone(),
     };
-    build(context, options.plugins.further.secrets.clone()).into()
+    build(context, options.plugins.extra.secrets.clone()).into()
 }
 
 /// Returns the SSH access that this replica uses to set up instances while it is the leader.

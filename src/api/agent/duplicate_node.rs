@@ -14,8 +14,8 @@ pub(super) fn refusal(
     now_ms: u64,
 ) -> Option<String> {
     let node = fleet.node(&request.node_id).filter(|node| !node.is_gone())?;
-    let is_heard = liveness.is_live(fleet.settings(), node.number, now_ms);
-    let difference = is_heard.then(|| difference(node, request))??;
+    let is_live = liveness.is_live(fleet.settings(), node.number, now_ms);
+    let difference = is_live.then(|| difference(node, request))??;
     Some(format!(
         "another machine is registered as node {} and is still sending heartbeats \
          ({difference}); give each machine a unique id with --node-id",

@@ -27,8 +27,8 @@ pub(crate) async fn register_node(
         liveness.note_duplicate(&request.node_id, now_ms);
         return Err(Status::already_exists(reason));
     }
-    if let Some(order) = call.context.principal.order() {
-        join_proof::apply_instance_identity(&fleet, order, &mut request);
+    if let Some(instance_id) = call.context.principal.instance_id() {
+        join_proof::apply_instance_identity(&fleet, instance_id, &mut request);
         if request.secret_hash.is_empty() {
             return Err(Status::invalid_argument(
                 "a launch credential is valid for only one registration: start the agent with \

@@ -7,38 +7,41 @@ use navarch_proto::api::RegisterNodeRequest;
 use navarch_provider::user_data::Delivery;
 use tonic::Status;
 
-/// Checks that the instance with the id `order` may register as `node_id`. Returns a retryable
+/// Checks that the instance `instance_id` may register as `node_id`. Returns a retryable
 /// error until the launch result is in the log, because the provider's machine id is unknown before
 /// that.
 pub(crate) fn check(
     fleet: &FleetState,
-    order: &str,
+    instance_id: &str,
     node_id: &str,
     registers: bool,
 ) -> Result<(), Status> {
     if !registers {
         let message = format!(
-            "the launch credential of instance {order} can only be used to register that instance"
+            "the launch credential of instance {instance_id} can only be used to register \
+             that instance"
         );
         return Err(Status::permission_denied(message));
     }
-    let Some(instance) = fleet.instance(order) else {
+    let Some(instance) = fleet.instance(instance_id) else {
         // A restored group rediscovers the instance by its tags, so a retry can succeed.
         return Err(Status::failed_precondition(format!(
-            "instance {order} is not known here yet; the agent will retry"
+            "instance {instance_id} is not known here yet; the agent will retry"
         )));
     };
     match &instance.provider_ref {
-        None if instance.state == InstanceState::Provisioning => Err(Status::failed_precondition(
-            format!("the launch of instance {order} is not recorded yet; the agent will retry"),
-        )),
+        None if instance.state == InstanceState::Provisioning => {
+            Err(Status::failed_precondition(format!(
+                "the launch of instance {instance_id} is not recorded yet; the agent will retry"
+            )))
+        }
         Some(known) if known.as_str() == node_id => Ok(()),
         known => {
             let known = known.as_ref().map_or("none", |known| known.as_str());
             Err(Status::permission_denied(format!(
-                "instance {order} has machine id {known}, but its agent registers as {node_id}; \
-                 start the agent with --node-id auto, or have the adapter return the name of \
-                 each launch request as the machine id"
+                "instance {instance_id} has machine id {known}, but its agent registers as \
+                 {node_id}; start the agent with --node-id auto, or have the adapter return the \
+                 name of each launch request as the machine id"
             )))
         }
     }
@@ -48,13 +51,13 @@ pub(crate) fn check(
 /// the instance, regardless of what the agent sent.
 pub(crate) fn apply_instance_identity(
     fleet: &FleetState,
-    order: &str,
+    instance_id: &str,
     request: &mut RegisterNodeRequest,
 ) {
-    let Some(instance) = fleet.instance(order) else { return };
+    let Some(instance) = fleet.instance(instance_id) else { return };
     instance.provider.as_str().clone_into(&mut request.provider);
     let labels = &mut request.metadata.get_or_insert_default().labels;
-    labels.insert(navarch_fleet::INSTANCE_LABEL.to_owned(), order.to_owned());
+    labels.insert(navarch_fleet::INSTANCE_LABEL.to_owned(), instance_id.to_owned());
     labels.insert(navarch_fleet::POOL_LABEL.to_owned(), instance.pool.as_str().to_owned());
 }
 

@@ -233,7 +233,7 @@ impl Principal {
             ));
         };
         match key.instance_of_credential(proof) {
-            Some(order) => Ok(Self::Machine(format!("{MACHINE}{order}").into())),
+            Some(instance_id) => Ok(Self::Machine(format!("{MACHINE}{instance_id}").into())),
             None => Err(Status::unauthenticated(
                 "the launch credential is not from this group, or the replicas have different \
                  cluster.join_key files",
@@ -242,7 +242,7 @@ impl Principal {
     }
 
     /// Returns the instance id if the caller authenticated with a launch credential.
-    pub(crate) fn order(&self) -> Option<&str> {
+    pub(crate) fn instance_id(&self) -> Option<&str> {
         match self {
             Self::Machine(actor) => actor.strip_prefix(MACHINE),
             _ => None,

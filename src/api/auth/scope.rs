@@ -54,8 +54,8 @@ pub(crate) fn check_node(
     let request = frame::decode::<NodeIdField>(frame.clone());
     let NodeIdField { node_id } =
         request.map_err(|problem| Status::invalid_argument(problem.to_string()))?;
-    if let Some(order) = principal.order() {
-        return join_proof::check(fleet, order, &node_id, registers);
+    if let Some(instance_id) = principal.instance_id() {
+        return join_proof::check(fleet, instance_id, &node_id, registers);
     }
     let refused = match principal {
         Principal::Joiner(_) if !registers => {

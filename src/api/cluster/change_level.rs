@@ -13,7 +13,7 @@ pub(crate) async fn change_level(
     call: Call,
     request: ChangeLevelRequest,
 ) -> Result<Answer<ChangeLevelResponse>, Status> {
-    let not_told = match request.change() {
+    let unreached = match request.change() {
         LevelChange::Raise => {
             raise(&call, &request).await?;
             Vec::new()
@@ -28,7 +28,7 @@ pub(crate) async fn change_level(
         }
     };
     let view = call.api.store.view();
-    let message = ChangeLevelResponse { level: view.fleet.level(), not_told };
+    let message = ChangeLevelResponse { level: view.fleet.level(), not_told: unreached };
     Ok(Answer { message, index: view.index })
 }
 

@@ -117,36 +117,16 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     let leads = u64::from(api.store.leadership_state().session().is_some());
     gauge(registry, "leader", "1 if this replica is the leader and has an open session", leads);
     gauge(registry, "raft_term", "Current Raft term of this replica", status.term);
-    gauge(
-        registry,
-        "raft_applied_index",
-        "Index of the last log entry applied by this replica",
-        view.index,
-    );
-    gauge(
-        registry,
-        "raft_last_log_index",
-        "Index of the last log entry stored by this replica",
-        status.last_log,
-    );
-    gauge(
-        registry,
-        "raft_committed_index",
-        "Index of the last log entry that this replica knows is committed",
-        status.committed,
-    );
-    gauge(
-        registry,
-        "raft_replicas",
-        "Number of replicas in the group",
-        status.replicas.len() as u64,
-    );
-    gauge(
-        registry,
-        "raft_snapshot_index",
-        "Index of the last log entry in the latest snapshot",
-        status.snapshot,
-    );
+    let help = "Index of the last log entry applied by this replica";
+    gauge(registry, "raft_applied_index", help, view.index);
+    let help = "Index of the last log entry stored by this replica";
+    gauge(registry, "raft_last_log_index", help, status.last_log);
+    let help = "Index of the last log entry that this replica knows is committed";
+    gauge(registry, "raft_committed_index", help, status.committed);
+    let help = "Number of replicas in the group";
+    gauge(registry, "raft_replicas", help, status.replicas.len() as u64);
+    let help = "Index of the last log entry in the latest snapshot";
+    gauge(registry, "raft_snapshot_index", help, status.snapshot);
     let syncs = status.log_syncs;
     let help = "Batches written to the log and synced since this replica started";
     counter(registry, "log_syncs", help, syncs.count);
@@ -158,12 +138,8 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     );
     let help = "Longest time spent writing and syncing one log batch, in seconds";
     real(registry, "log_longest_sync_seconds", help, syncs.longest.as_secs_f64());
-    gauge(
-        registry,
-        "session",
-        "Log index of the entry that opened the latest leader session",
-        view.fleet.session().id.0,
-    );
+    let help = "Log index of the entry that opened the latest leader session";
+    gauge(registry, "session", help, view.fleet.session().id.0);
     let help = "Feature level of the group, which determines the features that are enabled";
     gauge(registry, "level", help, u64::from(view.fleet.level()));
     let builds = Family::<BuildLabels, Gauge>::default();

@@ -80,13 +80,13 @@ fn require_admin_for_new_destinations(
         return Ok(());
     }
     let known = destinations(present);
-    let is_new = |(place, destination): &(String, String)| {
-        !destination.is_empty() && !known.contains(&(place.clone(), destination.clone()))
+    let is_new = |(key, destination): &(String, String)| {
+        !destination.is_empty() && !known.contains(&(key.clone(), destination.clone()))
     };
     match destinations(wanted).into_iter().find(is_new) {
         None => Ok(()),
-        Some((place, _)) => Err(Status::permission_denied(format!(
-            "only an admin may change {place}, because it controls endpoints, secrets or what \
+        Some((key, _)) => Err(Status::permission_denied(format!(
+            "only an admin may change {key}, because it controls endpoints, secrets or what \
              machines run; {} is not an admin",
             principal.name()
         ))),
@@ -102,14 +102,14 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
     let pools = spec.pools.iter().filter_map(|pool| {
         let prometheus = pool.metrics.as_ref()?.prometheus.as_ref()?;
         let sent = [&prometheus.url, &prometheus.token_env, &prometheus.password_env];
-        let place = format!("pools.{}.metrics.prometheus", pool.name);
-        Some((place, sent.map(String::as_str).join(" ")))
+        let key = format!("pools.{}.metrics.prometheus", pool.name);
+        Some((key, sent.map(String::as_str).join(" ")))
     });
     let set_ups = spec.pools.iter().filter_map(|pool| {
         let Bootstrap { setup_commands, ssh_user, ssh_private_key_path, .. } =
             pool.bootstrap.as_ref()?;
-        let place = format!("pools.{}.setup_commands", pool.name);
-        Some((place, format!("{ssh_user} {ssh_private_key_path} {setup_commands:?}")))
+        let key = format!("pools.{}.setup_commands", pool.name);
+        Some((key, format!("{ssh_user} {ssh_private_key_path} {setup_commands:?}")))
     });
     let first_boots = spec.pools.iter().flat_map(|pool| {
         let keys = [("user_data_file", &pool.user_data), ("agent_package", &pool.agent_package)];
@@ -153,15 +153,15 @@ fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
     });
     let set = fields.into_iter().chain(options).filter(|(_, value)| !value.is_empty());
     let sent = set.map(|entry| format!("{entry:?}")).collect::<Vec<_>>().concat();
-    let place = format!("providers.{}", provider.name);
+    let key = format!("providers.{}", provider.name);
     let hosts = provider.hosts.iter().map(|host| {
         let controller = [&host.bmc_url, &host.bmc_user, &host.bmc_password_env];
         (
-            format!("{place}.hosts"),
+            format!("{key}.hosts"),
             format!("{} {} {controller:?} {sent}", host.address, host.ssh_port),
         )
     });
-    hosts.chain([(place.clone(), sent.clone())]).collect()
+    hosts.chain([(key.clone(), sent.clone())]).collect()
 }
 
 /// Returns all settings of a notifier except its type and timeout, so that new keys are restricted

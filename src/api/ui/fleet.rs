@@ -83,7 +83,7 @@ fn key_metrics(ctx: &PageContext) -> Markup {
     let month = (ctx.now.first_day_of_month(), ctx.now.day());
     let spent = dollars(ctx.fleet.spending(month, ctx.now).values().sum());
     html! {
-        dl class="figures" {
+        dl class="stats" {
             div { dt { "GPUs in service" } dd { b { (number(gpus(true))) } " of " (number(gpus(false))) } }
             div { dt { "Utilization" } dd { b { @match busy {
                 Some(busy) => { (busy) " %" },
@@ -165,8 +165,8 @@ fn of_nodes<'a>(
 }
 
 fn zone_of(provider: &str, region: &str, zone: &str) -> String {
-    let place = if zone.is_empty() { region } else { zone };
-    [provider, place]
+    let location = if zone.is_empty() { region } else { zone };
+    [provider, location]
         .iter()
         .filter(|part| !part.is_empty())
         .copied()

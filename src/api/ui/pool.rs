@@ -27,7 +27,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool) -> Markup {
                 @if !info.scale_down_held.is_empty() { p { "Scale-down is blocked: " (untrusted(&info.scale_down_held)) } }
                 @if !info.replacement_held.is_empty() { p { "Replacements are blocked: " (untrusted(&info.replacement_held)) } }
             }
-            dl class="figures" {
+            dl class="stats" {
                 div { dt { "Nodes" } dd { b { (number(info.size.into())) } " of " (number(ctx.fleet.wanted_size(pool).into())) } }
                 div { dt { "Size limits" } dd { b { (info.min_nodes) " to " (info.max_nodes) } } }
                 div { dt { "Healthy" } dd { b { (number(info.healthy_nodes.into())) } } }

@@ -58,7 +58,7 @@ pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Marku
                 h1 { (title) }
                 p { @if group.leader_id != 0 { (untrusted(&leadership(group))) ". " } (redundancy_line(group)) }
             }
-            dl class="figures" {
+            dl class="stats" {
                 div { dt { "Term" } dd { b { (number(status.term)) } } }
                 div { dt { "Log index" } dd { b { (number(status.applied)) } } }
                 div { dt { "Last backup" } dd { b { @match backup {
@@ -78,7 +78,7 @@ pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Marku
                 tbody { @for one in &group.replicas { (row(ctx, one, group)) } }
             }
         }
-        (weaknesses(ctx))
+        (security_warnings(ctx))
     };
     page(ctx, title, "/ui/replicas", &main)
 }
@@ -122,14 +122,14 @@ fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Ma
 }
 
 /// Renders the security warnings. Only callers with fleet-wide scope see them.
-fn weaknesses(ctx: &PageContext) -> Markup {
-    let weak =
+fn security_warnings(ctx: &PageContext) -> Markup {
+    let warnings =
         if ctx.principal.scope().is_all() { ctx.api.security_warnings() } else { Vec::new() };
     html! {
-        @if !weak.is_empty() {
+        @if !warnings.is_empty() {
             section class="card" {
                 header { h2 { "Security" } }
-                ul class="steps" { @for one in &weak { li { (untrusted(one)) } } }
+                ul class="steps" { @for one in &warnings { li { (untrusted(one)) } } }
             }
         }
     }

@@ -22,12 +22,12 @@ pub(super) fn explain(
         || format!("not known yet; requested from {}", instance.provider),
         |reference| format!("{reference} at {}", instance.provider),
     );
-    let place =
+    let location =
         format!("{} in {:?} {:?}", instance.instance_type, &*instance.region, &*instance.zone);
     let mut findings = vec![
         finding("waits for", waits_for(fleet, instance, now)),
         finding("machine", machine),
-        finding("place", place),
+        finding("place", location),
         finding("pool", instance.pool.as_str()),
         finding("ordered", when(instance.created_at, now)),
     ];

@@ -1,0 +1,42 @@
+use std::sync::Arc;
+
+use navarch_api::{Api, CertificateProblems, Dispatcher};
+use navarch_config::MetricsAccess;
+use navarch_connect::{Bridge, BridgeParts, Limits, MethodTable};
+use tokio_util::sync::CancellationToken;
+
+use super::{Host, Options, ServerError, auth};
+
+/// Builds the API port's service: the RPC methods, probes, event stream, binary download and web
+/// UI.
+pub(super) fn build(
+    api: &Arc<Api>,
+    options: &Options,
+    host: &Host,
+    dispatcher: Dispatcher,
+    certificate_problems: CertificateProblems,
+    stopping: CancellationToken,
+) -> Result<Bridge, ServerError> {
+    let gate = auth::gate(api, options, certificate_problems);
+    let events = navarch_api::event_stream(Arc::clone(api), Arc::clone(&gate))?;
+    let probes = match options.plugins.extra.access.metrics {
+        MetricsAccess::Token => navarch_api::probes_behind(Arc::clone(api), Arc::clone(&gate)),
+        MetricsAccess::Open | MetricsAccess::Anonymous => navarch_api::probes(Arc::clone(api)),
+    };
+    let program = navarch_api::program(Arc::clone(&gate));
+    let ui = navarch_api::ui(Arc::clone(api), Arc::clone(&gate), dispatcher.clone());
+    Ok(Bridge::new(BridgeParts {
+        methods: MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES)?,
+        routes: dispatcher.into_routes(),
+        plain: probes.merge(events).merge(program).merge(ui),
+        gate,
+        limits: Limits::default(),
+        clock: host.clock.clone(),
+        spawner: Arc::clone(&host.spawner),
+        stopping,
+    }))
+}
+
+/// The services that Connect clients can call.
+const SERVICES: [&str; 3] =
+    ["navarch.ControlPlaneService", "navarch.OperatorService", "navarch.ReplicaService"];
