@@ -53,10 +53,12 @@ pub(super) struct CloudState {
 impl CloudState {
     /// Opens the audit log and rebuilds the state by replaying it.
     pub(super) fn open(
-        (options, ids): (&FakeCloudOptions, MachineIds),
+        options: &FakeCloudOptions,
+        ids: MachineIds,
         clock: Clock,
         spawner: Arc<dyn Spawner>,
-        (booter, credentials): (Arc<dyn AgentLauncher>, Credentials),
+        booter: Arc<dyn AgentLauncher>,
+        credentials: Credentials,
         stop: CancellationToken,
     ) -> Result<Arc<Self>, FakeCloudError> {
         let mut inner = Inner::new(options.cloud.clone(), ids);

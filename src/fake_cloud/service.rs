@@ -89,10 +89,12 @@ impl FakeCloud {
             None => Arc::new(NoAgents),
         };
         let cloud_state = CloudState::open(
-            (&options, dialect.ids()),
+            &options,
+            dialect.ids(),
             clock.clone(),
             Arc::clone(&spawner),
-            (booter, credentials),
+            booter,
+            credentials,
             stop.clone(),
         )?;
         let beats = beats.unwrap_or_default();

@@ -88,7 +88,8 @@ impl Webhook {
 
     async fn notify<B: Serialize + Sync>(
         &self,
-        (key, url): (&str, &str),
+        key: &str,
+        url: &str,
         body: &B,
     ) -> Result<(), NotifyError> {
         if url.is_empty() {
@@ -115,15 +116,15 @@ impl Webhook {
 #[async_trait]
 impl Notifier for Webhook {
     async fn cordon(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.notify(("cordon_url", &self.parts.cordon_url), &body("cordon", notice)).await
+        self.notify("cordon_url", &self.parts.cordon_url, &body("cordon", notice)).await
     }
 
     async fn uncordon(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.notify(("uncordon_url", &self.parts.uncordon_url), &body("uncordon", notice)).await
+        self.notify("uncordon_url", &self.parts.uncordon_url, &body("uncordon", notice)).await
     }
 
     async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
-        self.notify(("drain_url", &self.parts.drain_url), &body("drain", notice)).await
+        self.notify("drain_url", &self.parts.drain_url, &body("drain", notice)).await
     }
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
@@ -151,7 +152,7 @@ impl NodeHealthObserver for Webhook {
             reason: &transition.reason,
             timestamp: rfc_3339(transition.at_ms),
         };
-        self.notify(("health_url", &self.parts.health_url), &body).await
+        self.notify("health_url", &self.parts.health_url, &body).await
     }
 }
 

@@ -29,7 +29,7 @@ pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, holds: ScalingH
     let decision = autoscaler.decide(view);
     if view.now_ms < holds.hold_until_ms {
         let why = format!("set by hand, held until {}", time(holds.hold_until_ms));
-        return held(decision, view, (Cause::ByHand, &why));
+        return held(decision, view, Cause::ByHand, &why);
     }
     let passes = match decision.cause {
         Cause::Demand => false,
@@ -48,7 +48,7 @@ pub fn plan_target(autoscaler: &dyn Autoscaler, view: &PoolView, holds: ScalingH
     if passes || view.now_ms >= until_ms {
         return decision;
     }
-    held(decision, view, (Cause::Cooldown, &format!("cooling down until {}", time(until_ms))))
+    held(decision, view, Cause::Cooldown, &format!("cooling down until {}", time(until_ms)))
 }
 
 /// Formats a time, rounded up to whole seconds. Reasons use absolute times, because they are read
@@ -58,7 +58,7 @@ fn time(ms: u64) -> String {
 }
 
 /// Keeps the current target, clamped to the decision's effective limits.
-fn held(decision: Decision, view: &PoolView, (cause, why): (Cause, &str)) -> Decision {
+fn held(decision: Decision, view: &PoolView, cause: Cause, why: &str) -> Decision {
     let mut inner = view.clone();
     inner.limits = decision.limits;
     let kept = Decision::within_limits(&inner);

@@ -22,7 +22,8 @@ pub fn surplus(fleet: &FleetState, pool: &str, target: u32) -> usize {
 /// unanswered launch requests, instances that are being replaced, and the pool's required spares.
 pub fn removal_order<'a>(
     fleet: &'a FleetState,
-    (pool, target): (&str, u32),
+    pool: &str,
+    target: u32,
     last_seen: impl Fn(&Node) -> Option<LastSeen>,
 ) -> Vec<&'a Arc<Instance>> {
     let is_removable = |one: &&Arc<Instance>| match one.state {

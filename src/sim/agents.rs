@@ -107,7 +107,8 @@ impl Agents {
     /// skipped.
     pub(super) fn skip_to(
         &self,
-        (settings, interval_ms): (&Settings, u32),
+        settings: &Settings,
+        interval_ms: u32,
         now_ms: u64,
         mut on_heartbeat: impl FnMut(&str, u64, &NodeMetrics),
     ) {

@@ -95,7 +95,7 @@ impl Scene {
         };
         let workload =
             scenario.training.as_ref().zip(context.hardware.clone()).map(|(plan, hardware)| {
-                Workload::new((scenario, plan), (hardware, Arc::clone(&agents)), &rng(3))
+                Workload::new(scenario, plan, hardware, Arc::clone(&agents), &rng(3))
             });
         let scene = Self {
             workload,
@@ -187,7 +187,8 @@ impl Scene {
         let (fleet, log_ms) = (self.fleet(), self.store.log_time_ms());
         let interval_ms = interval_hint_ms(fleet.settings(), fleet.node_count());
         self.agents.skip_to(
-            (fleet.settings(), interval_ms),
+            fleet.settings(),
+            interval_ms,
             self.start_ms + self.now_ms,
             |id, age_ms, metrics| {
                 if let Some(node) = fleet.node(id) {

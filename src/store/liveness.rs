@@ -114,7 +114,8 @@ impl Liveness {
     #[doc(hidden)]
     pub fn record_heartbeat_from(
         &self,
-        (number, knows_one_replica): (NodeNumber, bool),
+        number: NodeNumber,
+        knows_one_replica: bool,
         now_ms: u64,
         metrics: Option<&NodeMetrics>,
         hint_ms: u32,

@@ -38,8 +38,8 @@ pub(crate) async fn heartbeat(
         _ => call.api.store.log_time_ms(),
     };
     let hint_ms = interval_hint_ms(view.fleet.settings(), view.fleet.node_count());
-    let sender = (node.number, call.context.knows_one_replica);
-    call.api.liveness.record_heartbeat_from(sender, now_ms, request.metrics.as_ref(), hint_ms);
+    let (knows_one, metrics) = (call.context.knows_one_replica, request.metrics.as_ref());
+    call.api.liveness.record_heartbeat_from(node.number, knows_one, now_ms, metrics, hint_ms);
     if let Some(metrics) = &request.metrics {
         call.api.metrics.gpus.note(node.number, now_ms, metrics);
     }

@@ -51,7 +51,7 @@ pub(crate) async fn scale_pool(
 /// Returns the instances that would be removed to reach the requested size.
 fn leaving(api: &Api, fleet: &FleetState, request: &ScalePoolRequest) -> Vec<SurplusInstance> {
     let last_seen = |node: &Node| api.liveness.last_seen(fleet, node.number);
-    let order = removal_order(fleet, (&request.name, request.nodes), last_seen).into_iter();
+    let order = removal_order(fleet, &request.name, request.nodes, last_seen).into_iter();
     let line = |instance: &Arc<Instance>| {
         let node = fleet.node_of_instance(instance.id.as_str());
         SurplusInstance {

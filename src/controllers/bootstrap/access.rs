@@ -52,7 +52,8 @@ impl SshAccess {
     /// Renders a command template for `instance`, whose machine is at `host`.
     pub(super) fn command(
         &self,
-        (instance, host): (&Instance, &str),
+        instance: &Instance,
+        host: &str,
         template: &str,
     ) -> Result<String, String> {
         let control_plane = (self.control_plane)();

@@ -178,7 +178,8 @@ impl Bootstrapper {
     async fn conclude(
         &mut self,
         leader: &LeaderSession,
-        (id, answer): (InstanceId, Answer),
+        id: InstanceId,
+        answer: Answer,
         report: &mut Report,
     ) {
         self.busy.remove(&id);
@@ -290,10 +291,10 @@ impl Controller for Bootstrapper {
         let until = clock.now() + PASS_TIMEOUT;
         loop {
             self.begin(leader, &leader.view().fleet, clock.now());
-            let Ok(Some(answered)) = clock.timeout_at(until, self.calls.next()).await else {
+            let Ok(Some((id, answer))) = clock.timeout_at(until, self.calls.next()).await else {
                 break;
             };
-            self.conclude(leader, answered, &mut report).await;
+            self.conclude(leader, id, answer, &mut report).await;
         }
         self.fail(leader, &mut report).await;
         report

@@ -113,7 +113,7 @@ impl SetUp {
         let spec = &self.bootstrap;
         let left = self.ssh_timeout().saturating_sub(now.since(self.silent_since));
         let connect_timeout = Duration::from_millis(spec.ssh_connect_timeout_ms).min(left);
-        let text = access.command((&self.instance, &host), &spec.setup_commands[self.done])?;
+        let text = access.command(&self.instance, &host, &spec.setup_commands[self.done])?;
         let target = Target {
             id: self.instance.id.to_string(),
             host,

@@ -12,7 +12,8 @@ use crate::breaker::{
 /// open, or if current observations would open it. Heartbeats are evaluated lazily, on first use.
 pub(crate) struct BreakerCheck<'a> {
     fleet: &'a FleetState,
-    parts: (&'a Liveness, &'a MissingInstances),
+    liveness: &'a Liveness,
+    missing_instances: &'a MissingInstances,
     now_ms: u64,
     ratios: OnceCell<FailureRatios<'a>>,
 }
@@ -20,10 +21,11 @@ pub(crate) struct BreakerCheck<'a> {
 impl<'a> BreakerCheck<'a> {
     pub(crate) fn new(
         fleet: &'a FleetState,
-        parts: (&'a Arc<Liveness>, &'a MissingInstances),
+        liveness: &'a Liveness,
+        missing_instances: &'a MissingInstances,
         now_ms: u64,
     ) -> Self {
-        Self { fleet, parts: (parts.0, parts.1), now_ms, ratios: OnceCell::new() }
+        Self { fleet, liveness, missing_instances, now_ms, ratios: OnceCell::new() }
     }
 
     /// Returns why a breaker that is recorded as open blocks replacing `node`, if one does.
@@ -51,7 +53,12 @@ impl<'a> BreakerCheck<'a> {
 
     fn ratios(&self) -> &FailureRatios<'a> {
         self.ratios.get_or_init(|| {
-            let heartbeats = HeartbeatSnapshot::new(self.fleet, self.parts, self.now_ms);
+            let heartbeats = HeartbeatSnapshot::new(
+                self.fleet,
+                self.liveness,
+                self.missing_instances,
+                self.now_ms,
+            );
             FailureRatios::of(self.fleet, heartbeats.nodes(), self.now_ms)
         })
     }

@@ -42,7 +42,7 @@ impl Breaker {
             return Vec::new();
         }
         let heartbeats =
-            HeartbeatSnapshot::new(fleet, (&self.liveness, &self.missing_instances), now_ms);
+            HeartbeatSnapshot::new(fleet, &self.liveness, &self.missing_instances, now_ms);
         let failure_ratios = FailureRatios::of(fleet, heartbeats.nodes(), now_ms);
         let mut assessments: Vec<(BreakerKey, BreakerAssessment)> = failure_ratios
             .groups()
@@ -108,7 +108,7 @@ impl BreakerInputs<'_> {
         let Some(opening) = &breaker.opening else {
             return seen
                 .mass
-                .then(|| record(key, breaker, (true, None), self.opened(key, seen.counts), seen));
+                .then(|| record(key, breaker, true, None, self.opened(key, seen.counts), seen));
         };
         if !self.can_judge {
             return None;
@@ -116,10 +116,10 @@ impl BreakerInputs<'_> {
         let window_ms = self.fleet.settings().breaker_window_ms;
         match (seen.calm, opening.calm_since) {
             (true, Some(since)) if since.plus_ms(window_ms) <= self.now => {
-                Some(record(key, breaker, (false, None), self.closed(), seen))
+                Some(record(key, breaker, false, None, self.closed(), seen))
             }
-            (true, None) => Some(record(key, breaker, (true, Some(self.now)), String::new(), seen)),
-            (false, Some(_)) => Some(record(key, breaker, (true, None), String::new(), seen)),
+            (true, None) => Some(record(key, breaker, true, Some(self.now), String::new(), seen)),
+            (false, Some(_)) => Some(record(key, breaker, true, None, String::new(), seen)),
             (true, Some(_)) | (false, None) => None,
         }
     }
@@ -152,7 +152,8 @@ impl BreakerInputs<'_> {
 fn record(
     key: &BreakerKey,
     breaker: &Record,
-    (open, calm_since): (bool, Option<LogTime>),
+    open: bool,
+    calm_since: Option<LogTime>,
     reason: String,
     seen: BreakerAssessment,
 ) -> Kind {

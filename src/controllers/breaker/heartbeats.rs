@@ -57,7 +57,8 @@ pub(crate) struct HeartbeatSnapshot<'a> {
 impl<'a> HeartbeatSnapshot<'a> {
     pub(crate) fn new(
         fleet: &'a FleetState,
-        (liveness, missing_instances): (&Liveness, &MissingInstances),
+        liveness: &Liveness,
+        missing_instances: &MissingInstances,
         now_ms: u64,
     ) -> Self {
         Self {

@@ -81,7 +81,7 @@ impl LostNodes {
         }
         let liveness = Arc::clone(&self.liveness);
         let missing_instances = self.missing_instances.clone();
-        let heartbeats = HeartbeatSnapshot::new(fleet, (&liveness, &missing_instances), now_ms);
+        let heartbeats = HeartbeatSnapshot::new(fleet, &liveness, &missing_instances, now_ms);
         self.next_check = NextLossCheck::after(&heartbeats, fleet, now_ms);
         if self.next_check.is_pending(fleet, now_ms) {
             return Vec::new();

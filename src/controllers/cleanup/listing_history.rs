@@ -93,10 +93,12 @@ impl ListingHistory {
     /// are either unneeded or unconfirmed past the launch timeout.
     pub(crate) fn unanswered(
         &mut self,
-        (fleet, unresolved_orders): (&FleetState, &UnresolvedLaunches),
+        fleet: &FleetState,
+        unresolved_orders: &UnresolvedLaunches,
         provider: &str,
         machines: &[Machine],
-        (now, log_now): (Instant, LogTime),
+        now: Instant,
+        log_now: LogTime,
     ) -> Vec<Arc<Instance>> {
         let tags = machines.iter().filter_map(|one| one.labels.get(labels::INSTANCE));
         let tags: BTreeSet<&str> = tags.map(String::as_str).collect();
@@ -133,7 +135,8 @@ impl ListingHistory {
         fleet: &FleetState,
         provider: &str,
         machines: &[Machine],
-        (now, wall_ms): (Instant, u64),
+        now: Instant,
+        wall_ms: u64,
     ) -> Findings {
         let mut findings = Findings::default();
         let mut seen = BTreeSet::new();
@@ -159,7 +162,7 @@ impl ListingHistory {
             }
             match late {
                 Some(id) => findings.late.push((id, machine.clone())),
-                None if is_old(fleet, machine, (now, first), wall_ms) => {
+                None if is_old(fleet, machine, now, first, wall_ms) => {
                     findings.orphans.push(machine.clone());
                 }
                 None => {}
@@ -315,7 +318,8 @@ fn has_another(instance: &Instance, machine: &Machine) -> bool {
 fn is_old(
     fleet: &FleetState,
     machine: &Machine,
-    (now, first): (Instant, Instant),
+    now: Instant,
+    first: Instant,
     wall_ms: u64,
 ) -> bool {
     let least_ms = fleet.settings().orphan_min_age_ms;

@@ -186,15 +186,15 @@ impl Orphans {
             return;
         }
         let findings =
-            known.listing_history.compare(&fleet, &name, &machines, (now, clock.wall_ms()));
+            known.listing_history.compare(&fleet, &name, &machines, now, clock.wall_ms());
         self.missing_instances.listed(&name, known.listing_history.absent());
         let forgets = self.providers.get(&fleet, &name).is_ok_and(|one| !one.remembers_orders());
-        let times = (now, LogTime::from_ms(leader.now_ms()));
-        let orders = (&*fleet, &self.unresolved_orders);
-        let mut abandoned = known.listing_history.unanswered(orders, &name, &machines, times);
+        let log_now = LogTime::from_ms(leader.now_ms());
+        let unresolved = &self.unresolved_orders;
+        let mut abandoned =
+            known.listing_history.unanswered(&fleet, unresolved, &name, &machines, now, log_now);
         // All other launch requests are retried with the same idempotency key until the provider
         // responds.
-        let unresolved = &self.unresolved_orders;
         abandoned.retain(|order| {
             forgets || unresolved.is_refused(&order.id) || unresolved.is_unneeded(&order.id)
         });

@@ -44,7 +44,7 @@ impl Orphans {
         let (mut steps, mut stopped) = (Vec::new(), 0);
         let fleet = leader.view().fleet;
         let breaker_check =
-            BreakerCheck::new(&fleet, (&self.liveness, &self.missing_instances), leader.now_ms());
+            BreakerCheck::new(&fleet, &self.liveness, &self.missing_instances, leader.now_ms());
         for (Absence { instance, lasting }, lookup) in absent.iter().zip(lookups) {
             let ended = match lookup {
                 Ok(Some(machine)) if machine.state != MachineState::Terminated => continue,

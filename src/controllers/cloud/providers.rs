@@ -109,7 +109,8 @@ impl Providers {
     /// Fails if the agent needs a join credential and this replica has no shared join key.
     pub(crate) fn user_data(
         &self,
-        (pool, provider): (&PoolSpec, &ProviderSpec),
+        pool: &PoolSpec,
+        provider: &ProviderSpec,
         instance_id: &str,
     ) -> Result<String, String> {
         if Delivery::of(pool, provider).has_join_credential(pool) && !self.delivery.has_shared_key()

@@ -31,12 +31,13 @@ impl Alerts {
         self
     }
 
-    fn plan(&mut self, fleet: &FleetState, now: (Instant, LogTime)) -> Vec<Kind> {
+    fn plan(&mut self, fleet: &FleetState, now: Instant, log_now: LogTime) -> Vec<Kind> {
         if fleet.level() == 0 {
             return Vec::new();
         }
-        let mut conditions = conditions(fleet, now.1);
-        conditions.extend(self.sources.iter().flat_map(|one| one.conditions(fleet, now.1.as_ms())));
+        let mut conditions = conditions(fleet, log_now);
+        conditions
+            .extend(self.sources.iter().flat_map(|one| one.conditions(fleet, log_now.as_ms())));
         let holding: BTreeSet<&str> = conditions.iter().map(|one| one.key.as_str()).collect();
         self.since.retain(|key, _| holding.contains(key.as_str()));
         let firing = fleet.alerts().filter(|alert| alert.over.is_none());
@@ -44,8 +45,8 @@ impl Alerts {
         let resolved = firing.difference(&holding).map(|key| record(key, Step::Resolved, "", ""));
         let mut steps: Vec<_> = resolved.collect();
         for one in &conditions {
-            let since = *self.since.entry(one.key.clone()).or_insert(now.0);
-            if now.0.since(since) >= one.lasting && !firing.contains(one.key.as_str()) {
+            let since = *self.since.entry(one.key.clone()).or_insert(now);
+            if now.since(since) >= one.lasting && !firing.contains(one.key.as_str()) {
                 steps.push(record(&one.key, Step::Firing, &one.text, &one.subject));
             }
         }
@@ -84,8 +85,9 @@ impl Controller for Alerts {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        let now = (leader.store().clock().now(), LogTime::from_ms(leader.now_ms()));
-        let steps = self.plan(&leader.view().fleet, now);
+        let now = leader.store().clock().now();
+        let log_now = LogTime::from_ms(leader.now_ms());
+        let steps = self.plan(&leader.view().fleet, now, log_now);
         let _ = leader.apply_steps(steps, &mut report).await;
         report
     }

@@ -84,7 +84,7 @@ impl Notifiers {
         fleet: &FleetState,
         spec: &NotifierSpec,
     ) -> Result<Arc<dyn Scheduler>, SchedulerError> {
-        built(&self.schedulers, (fleet, spec), &self.build_scheduler)
+        built(&self.schedulers, fleet, spec, &self.build_scheduler)
     }
 
     /// Drops the cached scheduler client, so that the next call rebuilds it and rereads its files.
@@ -101,7 +101,7 @@ impl Notifiers {
         spec: Option<&NotifierSpec>,
     ) -> Result<NotificationTargets, NotifyError> {
         match spec.filter(|spec| receives_notifications(spec)) {
-            Some(spec) => built(&self.built, (fleet, spec), &self.build),
+            Some(spec) => built(&self.built, fleet, spec, &self.build),
             None => Ok(NotificationTargets::noop()),
         }
     }
@@ -111,7 +111,8 @@ impl Notifiers {
 /// are no longer configured.
 fn built<T: Clone, E>(
     built: &Built<T>,
-    (fleet, spec): (&FleetState, &NotifierSpec),
+    fleet: &FleetState,
+    spec: &NotifierSpec,
     build: impl Fn(&NotifierSpec) -> Result<T, E>,
 ) -> Result<T, E> {
     let mut built = built.lock().unwrap_or_else(PoisonError::into_inner);

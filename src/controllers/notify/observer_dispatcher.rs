@@ -97,7 +97,8 @@ impl ObserverDispatcher {
     fn conclude(
         &mut self,
         lane: &(usize, String),
-        (index, result): (u64, Result<(), NotifyError>),
+        index: u64,
+        result: Result<(), NotifyError>,
         now: Instant,
         report: &mut Report,
     ) {
@@ -178,9 +179,9 @@ impl Controller for ObserverDispatcher {
         self.read(&fleet, &mut report);
         self.begin(leader);
         let mut any_delivered = false;
-        while let Some((lane, answer)) = self.calls.next(&clock, until).await {
+        while let Some((lane, (index, result))) = self.calls.next(&clock, until).await {
             any_delivered = true;
-            self.conclude(&lane, answer, clock.now(), &mut report);
+            self.conclude(&lane, index, result, clock.now(), &mut report);
             self.begin(leader);
         }
         self.record(leader, any_delivered, &mut report).await;

@@ -88,7 +88,8 @@ impl<'a> PlacementState<'a> {
     pub(super) fn zone_in(
         &self,
         region: &str,
-        (pool, spec): (&PoolSpec, &ProviderSpec),
+        pool: &PoolSpec,
+        spec: &ProviderSpec,
         offered: impl Fn() -> Vec<String>,
     ) -> Option<String> {
         let may_be = |zone: &str| is_zone_of(spec, region, zone);
@@ -162,12 +163,12 @@ mod tests {
             let fleet = FleetState::default();
             let mut state = PlacementState::first(&fleet, pool, LogTime::default());
             state.count = count;
-            let zone = state.zone_in("us-west1", (pool, provider), offered);
+            let zone = state.zone_in("us-west1", pool, provider, offered);
             assert_eq!(zone.as_deref(), wanted, "{provider:?} {count}");
         }
         let state = PlacementState::first(&FleetState::default(), &free, LogTime::default());
         assert_eq!(
-            state.zone_in("eu", (&free, &google), Vec::new),
+            state.zone_in("eu", &free, &google, Vec::new),
             None,
             "no zone there offers the instance type"
         );

@@ -93,7 +93,7 @@ impl Provisioner {
         let complaints: BTreeMap<_, _> =
             complaints.map(|one| (one.pool.as_str(), one.text.as_str())).collect();
         let planner =
-            PurchasePlanner::new((&fleet, &self.providers), now).with_launch_errors(&complaints);
+            PurchasePlanner::new(&fleet, &self.providers, now).with_launch_errors(&complaints);
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.chance());
         let steps = shortage::plan(&planner, new_id);

@@ -60,7 +60,7 @@ impl Placement<'_> {
 
 impl<'a> PurchasePlanner<'a> {
     /// Creates a planner for the given fleet state.
-    pub(crate) fn new((fleet, providers): (&'a FleetState, &'a Providers), now: LogTime) -> Self {
+    pub(crate) fn new(fleet: &'a FleetState, providers: &'a Providers, now: LogTime) -> Self {
         Self { fleet, providers, now, complaints: BTreeMap::new() }
     }
 
@@ -114,7 +114,7 @@ impl PurchasePlanner<'_> {
         }
         let provider = self.fleet.provider_spec(&location.provider.name);
         let user_data = match provider {
-            Some(provider) => self.providers.user_data((pool, provider), instance_id)?,
+            Some(provider) => self.providers.user_data(pool, provider, instance_id)?,
             None => String::new(),
         };
         let spec = OrderSpec {
@@ -255,7 +255,7 @@ impl PurchasePlanner<'_> {
         let regions = regions(pool, entry, spec);
         let zones = regions.iter().filter_map(|region| {
             let offered = || provider.zones(ordered_type, region);
-            Some((region, placement.zone_in(region, (pool, spec), offered)?))
+            Some((region, placement.zone_in(region, pool, spec, offered)?))
         });
         let zones: Vec<_> = zones.collect();
         if zones.is_empty() {

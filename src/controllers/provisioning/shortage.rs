@@ -45,7 +45,7 @@ pub(crate) fn plan(planner: &PurchasePlanner<'_>, mut new_id: impl FnMut() -> St
     // The per-pass limit is split between pools, so that a large pool does not starve the others.
     let share = (LAUNCHES_PER_PASS / short.max(1)).max(1);
     let plan_pool = |pool| {
-        let (mut steps, mut held) = orders(planner, pool, (share, &mut open), &mut new_id);
+        let (mut steps, mut held) = orders(planner, pool, share, &mut open, &mut new_id);
         if held.is_empty() {
             held = planner.complaint(&pool.name);
         }
@@ -101,7 +101,8 @@ fn room(counts: PoolCounts, spec: &PoolSpec) -> u32 {
 fn orders(
     planner: &PurchasePlanner<'_>,
     pool: &PoolSpec,
-    (limit, open): (usize, &mut BTreeMap<(String, String), u32>),
+    limit: usize,
+    open: &mut BTreeMap<(String, String), u32>,
     new_id: &mut impl FnMut() -> String,
 ) -> (Vec<Kind>, String) {
     let mut missing = missing(planner.fleet, pool);

@@ -10,7 +10,7 @@ use crate::testing::{TestFleet, pool, pool_provider, spec, words};
 fn steps(world: &TestFleet) -> Vec<Kind> {
     let fleet = world.fleet();
     let now = LogTime::from_ms(world.now_ms());
-    let planner = PurchasePlanner::new((&fleet, &world.providers), now);
+    let planner = PurchasePlanner::new(&fleet, &world.providers, now);
     let mut count = 0;
     plan(&planner, || {
         count += 1;
@@ -163,7 +163,7 @@ async fn launch_backoff_doubles_after_each_refusal_and_expires() {
 fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
     let fleet = world.fleet();
     let now = LogTime::from_ms(u64::MAX);
-    let planner = PurchasePlanner::new((&fleet, &world.providers), now);
+    let planner = PurchasePlanner::new(&fleet, &world.providers, now);
     plan(&planner, || "i-0".to_owned()).remove(0)
 }
 

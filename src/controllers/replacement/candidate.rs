@@ -82,12 +82,12 @@ pub(super) fn assess<'a>(
     if let Liveness::Lost(loss) = &node.liveness
         && !stays
     {
-        if is_just_back(fleet, node, (loss, now_ms)) {
+        if is_just_back(fleet, node, loss, now_ms) {
             return None;
         }
         return case(FailureKind::NodeLost, format!("node {} is lost", node.id));
     }
-    if is_unhealthy(spec, (node, instance, repair), now_ms) {
+    if is_unhealthy(spec, node, instance, repair, now_ms) {
         let reason = node.replacement_reason().to_string();
         return case(FailureKind::NodeUnhealthy, reason);
     }
@@ -96,7 +96,7 @@ pub(super) fn assess<'a>(
 
 /// Returns whether a lost node's agent has just reported a finished repair. After a reboot, that
 /// report may arrive before the first heartbeat.
-fn is_just_back(fleet: &FleetState, node: &Node, (loss, now_ms): (&Loss, u64)) -> bool {
+fn is_just_back(fleet: &FleetState, node: &Node, loss: &Loss, now_ms: u64) -> bool {
     let commands = fleet.commands_of(node.id.as_str());
     let repaired = commands
         .iter()
@@ -115,7 +115,9 @@ fn is_just_back(fleet: &FleetState, node: &Node, (loss, now_ms): (&Loss, u64)) -
 /// because the GPU is idle until it is repaired.
 fn is_unhealthy(
     spec: &PoolSpec,
-    (node, instance, repair): (&Node, &Instance, Option<Repair>),
+    node: &Node,
+    instance: &Instance,
+    repair: Option<Repair>,
     now_ms: u64,
 ) -> bool {
     let health = &node.health;

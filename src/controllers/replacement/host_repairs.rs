@@ -34,7 +34,8 @@ impl HostRepairs {
     async fn report(
         &self,
         leader: &LeaderSession,
-        (node, command): (&Node, &NodeCommand),
+        node: &Node,
+        command: &NodeCommand,
         report: &mut Report,
     ) -> Option<Kind> {
         let why = match self.ask(leader, node, command).await {
@@ -159,7 +160,7 @@ impl Controller for HostRepairs {
         let repairs: Vec<_> = repairs.collect();
         for (node, command) in repairs {
             let step = match command.state {
-                CommandState::Queued => self.report(leader, (node, command), &mut report).await,
+                CommandState::Queued => self.report(leader, node, command, &mut report).await,
                 _ => after_boot(node, command, leader.now_ms()),
             };
             if leader.apply_steps(step, &mut report).await.is_break() {

@@ -28,7 +28,7 @@ fn reports(world: &TestFleet) -> Vec<HostFault> {
 }
 
 fn break_gpu(world: &TestFleet) {
-    want(world, NODE, ("replace", ""));
+    want(world, NODE, "replace", "");
     drain(world, RepairAction::RepairHost);
     pass(world);
 }
@@ -47,7 +47,7 @@ async fn host_is_repaired_twice_for_same_gpu_and_then_replaced() {
         assert!(!world.node(NODE).wants_attention());
         world.advance(60).await;
     }
-    want(&world, NODE, ("replace", ""));
+    want(&world, NODE, "replace", "");
     assert_eq!(planned(&world), ["order for a1"]);
 }
 

@@ -101,7 +101,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
                 }
                 Stage::Leaving => retire(case, self.now_ms),
                 Stage::Repairing(repair) => {
-                    repairs::next_step(fleet, (case.node, *repair), self.now_ms)
+                    repairs::next_step(fleet, case.node, *repair, self.now_ms)
                 }
                 Stage::Ordered(new) if serves(fleet, new) || case.leaves_soon(self.now_ms) => {
                     retire(case, self.now_ms)
@@ -120,7 +120,7 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             !matches!(stage, Stage::Fresh) && !waits_long(fleet, case.node, self.now_ms)
         });
         let lost = begun.clone().filter(|(case, _)| case.is_lost()).count();
-        let budget = budget(fleet, spec, (begun.count(), lost), self.now_ms);
+        let budget = budget(fleet, spec, begun.count(), lost, self.now_ms);
         let held = self.begin(spec, &fresh, budget);
         let held = stopped.or((!held.is_empty()).then_some(held));
         self.hold(spec, held.or_else(|| protected(&cases)).unwrap_or_default());
@@ -277,7 +277,8 @@ fn serves(fleet: &FleetState, new: &Instance) -> bool {
 fn budget(
     fleet: &FleetState,
     spec: &PoolSpec,
-    (begun, begun_lost): (usize, usize),
+    begun: usize,
+    begun_lost: usize,
     now_ms: u64,
 ) -> Budget {
     let counts = fleet.pool_counts(&spec.name);

@@ -16,13 +16,15 @@ pub(crate) fn steps(fleet: &FleetState, now_ms: u64) -> impl Iterator<Item = Kin
     waiting.filter_map(move |node| {
         let instance = fleet.instance_of(node)?;
         let name = &fleet.pool_spec(instance.pool.as_str())?.preflight;
-        step(fleet, (node, instance, name), now_ms)
+        step(fleet, node, instance, name, now_ms)
     })
 }
 
 fn step(
     fleet: &FleetState,
-    (node, instance, name): (&Node, &Instance, &str),
+    node: &Node,
+    instance: &Instance,
+    name: &str,
     now_ms: u64,
 ) -> Option<Kind> {
     if name.is_empty() {
@@ -39,7 +41,7 @@ fn step(
         return Some(serve(node, &format!("{name} is skipped: it ran before the restore")));
     }
     let Some(check) = check else {
-        return Some(Kind::QueueCommand(order(fleet, node, (name, since), now_ms)));
+        return Some(Kind::QueueCommand(order(fleet, node, name, since, now_ms)));
     };
     match check.state {
         CommandState::Queued | CommandState::Delivered => None,
@@ -62,12 +64,7 @@ fn is_check(command: &NodeCommand, since: LogTime) -> bool {
     purpose == Some(PURPOSE.1) && command.issued_at >= since
 }
 
-fn order(
-    fleet: &FleetState,
-    node: &Node,
-    (name, since): (&str, LogTime),
-    now_ms: u64,
-) -> QueueCommand {
+fn order(fleet: &FleetState, node: &Node, name: &str, since: LogTime, now_ms: u64) -> QueueCommand {
     // The expected count is a separate parameter, because agents of earlier releases would enforce
     // `gpus` even without NVML.
     let (found, expected) = (node.gpu_count.to_string(), fleet.expected_gpus(node).to_string());

@@ -35,7 +35,7 @@ pub(crate) fn of_standalone_nodes(fleet: &FleetState, now_ms: u64) -> impl Itera
     let standalone = fleet.inactive_nodes().filter(|node| node.instance_id.is_none());
     standalone.filter_map(move |node| {
         let repair = due(fleet, node).filter(|one| one.action != RepairAction::Replace)?;
-        next_step(fleet, (node, repair), now_ms)
+        next_step(fleet, node, repair, now_ms)
     })
 }
 
@@ -43,7 +43,8 @@ pub(crate) fn of_standalone_nodes(fleet: &FleetState, now_ms: u64) -> impl Itera
 /// node.
 pub(crate) fn next_step(
     fleet: &FleetState,
-    (node, repair): (&Node, Repair),
+    node: &Node,
+    repair: Repair,
     now_ms: u64,
 ) -> Option<Kind> {
     match repair.step {

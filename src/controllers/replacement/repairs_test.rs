@@ -48,7 +48,7 @@ async fn able(repairs: &str) -> TestFleet {
 
 /// Records an unhealthy verdict that calls for `action`. `requested_by` names the requester, or is
 /// empty for an automatic verdict.
-fn want(world: &TestFleet, node_id: &str, (action, requested_by): (&str, &str)) {
+fn want(world: &TestFleet, node_id: &str, action: &str, requested_by: &str) {
     let event = DecidingEvent {
         gpu_uuid: "GPU-1".to_owned(),
         action: action.to_owned(),
@@ -68,7 +68,7 @@ fn want(world: &TestFleet, node_id: &str, (action, requested_by): (&str, &str)) 
 }
 
 fn fault(world: &TestFleet) {
-    want(world, NODE, ("reset-gpu", ""));
+    want(world, NODE, "reset-gpu", "");
 }
 
 fn repair(world: &TestFleet) -> Option<(RepairAction, RepairStep)> {
@@ -230,7 +230,7 @@ async fn cordoned_node_is_repaired_only_on_request_and_stays_cordoned() {
     world.accept(Kind::CordonNode(CordonNode { node_id, ..CordonNode::default() }));
     fault(&world);
     assert_eq!(repair(&world), None);
-    want(&world, NODE, ("reset-gpu", "operator"));
+    want(&world, NODE, "reset-gpu", "operator");
     drain(&world, RepairAction::ResetGpu);
     make(&world, RepairAction::ResetGpu, CommandResult::Succeeded);
     pass(&world);
@@ -250,7 +250,7 @@ async fn requested_repair_bypasses_disruption_budget_and_does_not_escalate() {
     let world = able("reboot").await;
     lose(&world, "m-a2");
     pass(&world);
-    want(&world, NODE, ("reboot", "operator"));
+    want(&world, NODE, "reboot", "operator");
     pass(&world);
     assert_eq!(
         repair(&world),
@@ -266,9 +266,9 @@ async fn requested_repair_bypasses_disruption_budget_and_does_not_escalate() {
     world.advance(3_600).await;
     assert_eq!(pass(&world), 0, "nothing more");
 
-    want(&world, NODE, ("reboot", "operator"));
+    want(&world, NODE, "reboot", "operator");
     assert_eq!(repair(&world), Some((RepairAction::Reboot, RepairStep::Due)), "asked for again");
-    want(&world, NODE, ("replace", "operator"));
+    want(&world, NODE, "replace", "operator");
     pass(&world);
     assert!(world.fleet().instance("a1").unwrap().is_being_replaced());
 }

@@ -65,7 +65,7 @@ impl Replacer {
         new_id: impl FnMut() -> String,
     ) -> Vec<Kind> {
         let now = LogTime::from_ms(now_ms);
-        let planner = PurchasePlanner::new((fleet, &self.providers), now);
+        let planner = PurchasePlanner::new(fleet, &self.providers, now);
         let mut cases: BTreeMap<&str, Vec<ReplacementCandidate<'_>>> = BTreeMap::new();
         // All lost and unhealthy nodes are in the inactive index, so a healthy fleet needs no full
         // scan.
@@ -80,7 +80,7 @@ impl Replacer {
             }
         }
         let breaker_check =
-            BreakerCheck::new(fleet, (&self.liveness, &self.missing_instances), now_ms);
+            BreakerCheck::new(fleet, &self.liveness, &self.missing_instances, now_ms);
         let mut round = ReplacementPlanner {
             planner: &planner,
             breaker_check: &breaker_check,

@@ -31,7 +31,8 @@ impl Restarter {
     async fn restart(
         &self,
         leader: &LeaderSession,
-        (instance, command): (&Instance, &NodeCommand),
+        instance: &Instance,
+        command: &NodeCommand,
         report: &mut Report,
     ) {
         let node_id = command.node_id.as_str().to_owned();
@@ -119,7 +120,7 @@ impl Controller for Restarter {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         for (instance, command) in due(&leader.view().fleet) {
-            self.restart(leader, (&instance, &command), &mut report).await;
+            self.restart(leader, &instance, &command, &mut report).await;
         }
         report
     }

@@ -82,7 +82,8 @@ fn pools(fleet: &FleetState) -> impl Iterator<Item = &PoolSpec> {
 fn plan(
     fleet: &FleetState,
     gathered: &Gathered<'_>,
-    (autoscalers, schedulers): (&Autoscalers, &Schedulers),
+    autoscalers: &Autoscalers,
+    schedulers: &Schedulers,
     now_ms: u64,
 ) -> Vec<Kind> {
     let unavailable = unavailable(fleet, now_ms);
@@ -101,7 +102,7 @@ fn plan(
         };
         let filled = demand.as_ref().map(|demand| filled(spec, demand));
         let spec = filled.as_ref().unwrap_or(spec);
-        let mut view = PoolView { now_ms, ..view(fleet, (spec, pool), found, unavailable) };
+        let mut view = PoolView { now_ms, ..view(fleet, spec, pool, found, unavailable) };
         if autoscalers.needs(spec).history {
             view.provisioning_delay_ms = provisioning_delay_ms(fleet, name);
         }
@@ -180,7 +181,8 @@ fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCou
 
 fn view(
     fleet: &FleetState,
-    (spec, pool): (&PoolSpec, &Pool),
+    spec: &PoolSpec,
+    pool: &Pool,
     found: ResolvedMetrics,
     unavailable: UnavailableCounts,
 ) -> PoolView {
@@ -246,7 +248,7 @@ impl Controller for Autoscaler {
         let fleet = leader.view().fleet;
         let now_ms = leader.now_ms();
         let gathered = self.gather(&fleet, now_ms).await;
-        let steps = plan(&fleet, &gathered, (&self.autoscalers, &self.schedulers), now_ms);
+        let steps = plan(&fleet, &gathered, &self.autoscalers, &self.schedulers, now_ms);
         let _ = leader.apply_steps(steps, &mut report).await;
         report
     }

@@ -43,7 +43,7 @@ fn steps(world: &TestFleet) -> Vec<Kind> {
         .gather(&fleet, now_ms)
         .now_or_never()
         .expect("a metrics source did not respond immediately");
-    plan(&fleet, &gathered, (&Autoscalers::default(), &Schedulers::default()), now_ms)
+    plan(&fleet, &gathered, &Autoscalers::default(), &Schedulers::default(), now_ms)
 }
 
 /// Returns the planned steps that change a pool's target.
@@ -286,7 +286,7 @@ async fn terminated_instances_do_not_count_as_capacity() {
     let fleet = world.fleet();
     let (spec, pool) = (fleet.pool_spec("a").unwrap(), fleet.pool("a").unwrap());
     let unavailable = unavailable(&fleet, world.now_ms()).get("a").copied().unwrap_or_default();
-    let view = view(&fleet, (spec, pool), ResolvedMetrics::default(), unavailable);
+    let view = view(&fleet, spec, pool, ResolvedMetrics::default(), unavailable);
     assert_eq!((view.healthy, view.size, view.booting), (2, 2, 0));
 }
 

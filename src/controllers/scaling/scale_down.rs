@@ -59,7 +59,7 @@ impl ScaleDown {
                 SchedulerAnswer::Fresh(view) => Some(&**view),
             };
             let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
-            let mut candidates = removal_order(fleet, (&spec.name, pool.target), last_seen);
+            let mut candidates = removal_order(fleet, &spec.name, pool.target, last_seen);
             let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
             let occupation =
                 |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));

@@ -40,7 +40,7 @@ impl Spares {
             return None;
         }
         let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
-        let mut machines = removal_order(fleet, (name, pool.target), last_seen);
+        let mut machines = removal_order(fleet, name, pool.target, last_seen);
         match self.schedulers.of(fleet, &pool.name, now_ms) {
             SchedulerAnswer::Fresh(view) => machines.sort_by_key(|one| view.occupation(fleet, one)),
             SchedulerAnswer::NoScheduler => {}

@@ -73,8 +73,7 @@ async fn node_with_one_unknown_gpu_is_removed_last() {
     );
     world.reconcile(&mut digest);
     let fleet = world.fleet();
-    let order =
-        removal_order(&fleet, ("a", 0), |node| world.liveness.last_seen(&fleet, node.number));
+    let order = removal_order(&fleet, "a", 0, |node| world.liveness.last_seen(&fleet, node.number));
     let order: Vec<_> = order.iter().map(|instance| instance.id.as_str()).collect();
     assert_eq!(order, ["i2", "i1", "i0"]);
 }

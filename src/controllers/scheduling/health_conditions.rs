@@ -20,7 +20,8 @@ impl HealthConditions {
     /// Writes changed health conditions to the scheduler, unhealthy nodes first.
     pub(super) async fn update(
         &mut self,
-        (fleet, view): (&FleetState, &SchedulerView),
+        fleet: &FleetState,
+        view: &SchedulerView,
         scheduler: &dyn Scheduler,
         report: &mut Report,
     ) {

@@ -18,7 +18,8 @@ enum Match<'a> {
 /// unambiguous host name or address.
 pub(super) fn view(
     fleet: &FleetState,
-    (spec, name): (&NotifierSpec, &'static str),
+    spec: &NotifierSpec,
+    name: &'static str,
     snapshot: Snapshot,
 ) -> SchedulerView {
     let mut view = SchedulerView { name, ..SchedulerView::default() };

@@ -34,7 +34,8 @@ pub(super) fn plan(
     fleet: &FleetState,
     node: &Node,
     seen: &SchedulerNode,
-    (scheduler, now_ms): (&str, u64),
+    scheduler: &str,
+    now_ms: u64,
 ) -> NodePlan {
     let (ours, others) = (seen.cordoned_by_us.is_some(), seen.cordoned_by_others.as_deref());
     let is_held = ours || others.is_some();
@@ -74,7 +75,7 @@ pub(super) fn plan(
         (true, true) if has_old_reason && drain.is_none_or(|drain| !drain.accepted) => {
             (Some(Call::UpdateReason(node.reason().to_owned())), drain.map(|_| accept(node)))
         }
-        (true, true) => drain.map_or((None, None), |drain| drained(node, seen, (drain, now_ms))),
+        (true, true) => drain.map_or((None, None), |drain| drained(node, seen, drain, now_ms)),
     };
     NodePlan { call, step, record }
 }
@@ -91,7 +92,8 @@ fn under_way(node: &Node) -> Option<Drain> {
 fn drained(
     node: &Node,
     seen: &SchedulerNode,
-    (drain, now_ms): (Drain, u64),
+    drain: Drain,
+    now_ms: u64,
 ) -> (Option<Call>, Option<Kind>) {
     let deadline_ms = drain.deadline.map(LogTime::as_ms);
     let passed = |by_ms: u64| deadline_ms.is_some_and(|at| at.saturating_add(by_ms) <= now_ms);

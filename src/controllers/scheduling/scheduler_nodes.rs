@@ -143,7 +143,7 @@ impl Pass {
         let named = schedulers(&fleet);
         let view = match polled {
             Ok((name, snapshot)) => {
-                let view = matching::view(&fleet, (&self.spec, name), snapshot);
+                let view = matching::view(&fleet, &self.spec, name, snapshot);
                 let mut view = SchedulerView { at_ms, ..view };
                 view.note_unresponsive(&fleet, &self.memory.unresponsive_since_ms);
                 self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
@@ -154,7 +154,7 @@ impl Pass {
                 Err(why)
             }
         };
-        self.schedulers.record_poll((&self.spec, &named), at_ms, view.clone());
+        self.schedulers.record_poll(&self.spec, &named, at_ms, view.clone());
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
             self.follow(&fleet, &view, &*scheduler, &mut report).await;
         }
@@ -180,7 +180,7 @@ impl Pass {
         let mut calls = Vec::new();
         for id in view.indexes.keys() {
             if let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) {
-                let plan = plan(fleet, node, seen, (view.name, now_ms));
+                let plan = plan(fleet, node, seen, view.name, now_ms);
                 calls.push(apply_plan(&self.leader, scheduler, &seen.name, plan));
             }
         }
@@ -215,7 +215,7 @@ impl Pass {
         let _ = self.leader.apply_steps(steps, report).await;
         self.forget(view, scheduler, report).await;
         if self.leader.check_lease().is_ok() {
-            self.memory.health.update((fleet, view), scheduler, report).await;
+            self.memory.health.update(fleet, view, scheduler, report).await;
         }
     }
 

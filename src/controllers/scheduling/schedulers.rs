@@ -66,7 +66,8 @@ impl Schedulers {
     /// configured.
     pub(super) fn record_poll(
         &self,
-        (spec, named): (&NotifierSpec, &[&NotifierSpec]),
+        spec: &NotifierSpec,
+        named: &[&NotifierSpec],
         at_ms: u64,
         what: Result<Arc<SchedulerView>, String>,
     ) {

@@ -51,7 +51,7 @@ impl HeartbeatLog {
 
     /// Records a heartbeat with its send and acknowledgment times. `interval` is the node's current
     /// heartbeat interval.
-    pub(super) fn note(&self, node: &str, interval: Duration, (sent_ms, acked_ms): (u64, u64)) {
+    pub(super) fn note(&self, node: &str, interval: Duration, sent_ms: u64, acked_ms: u64) {
         let mut records = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Records { stretches, order } = &mut *records;
         if !stretches.contains_key(node) {
@@ -96,9 +96,9 @@ mod tests {
         let beats = HeartbeatLog::default();
         let second = Duration::from_secs(1);
         for (sent_ms, acked_ms) in [(0, 10), (1_000, 1_900), (2_000, 2_990), (3_000, 4_001)] {
-            beats.note("a", second, (sent_ms, acked_ms));
+            beats.note("a", second, sent_ms, acked_ms);
         }
-        beats.note("b", second, (500, 600));
+        beats.note("b", second, 500, 600);
         let stretches: Vec<_> = beats
             .all()
             .into_iter()

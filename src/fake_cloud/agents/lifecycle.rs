@@ -31,19 +31,19 @@ struct NotRegistered(Option<Duration>);
 pub(super) async fn live(shared: &Shared, machine: &Machine) {
     let Some((join_client, node_client, hash)) = shared.credentials.of(&machine.id, &shared.client)
     else {
-        return live_with((shared, shared), machine, &[]).await;
+        return live_with(shared, shared, machine, &[]).await;
     };
     let joining = Shared { client: join_client, ..shared.clone() };
     let authenticated = Shared { client: node_client, ..shared.clone() };
-    live_with((&joining, &authenticated), machine, &hash).await;
+    live_with(&joining, &authenticated, machine, &hash).await;
 }
 
 /// Runs one agent, using `joining` for its first registration and `shared` for all other calls.
-async fn live_with((joining, shared): (&Shared, &Shared), machine: &Machine, secret: &[u8]) {
+async fn live_with(joining: &Shared, shared: &Shared, machine: &Machine, secret: &[u8]) {
     let mut executor = CommandExecutor::default();
     let boot = rand::random();
     loop {
-        let config = register((joining, shared), machine, (boot, secret)).await;
+        let config = register(joining, shared, machine, boot, secret).await;
         // All three loops stop as soon as one of them finds that the node is not registered.
         let NotRegistered(after) = tokio::select! {
             not_registered = send_heartbeats(shared, machine, interval(config.heartbeat_interval_seconds)) => not_registered,
@@ -72,14 +72,16 @@ async fn registration_delay(shared: &Shared, machine: &Machine) -> Duration {
 }
 
 async fn register(
-    (joining, authenticated): (&Shared, &Shared),
+    joining: &Shared,
+    authenticated: &Shared,
     machine: &Machine,
-    (boot, secret): (u64, &[u8]),
+    boot: u64,
+    secret: &[u8],
 ) -> api::NodeConfig {
     let mut backoff = Backoff::default();
     let mut shared = authenticated;
     loop {
-        let request = readings::registration(machine, (&shared.options.provider, boot));
+        let request = readings::registration(machine, &shared.options.provider, boot);
         let request = api::RegisterNodeRequest { secret_hash: secret.to_vec(), ..request };
         match call::<rpc::RegisterNode>(shared, request).await {
             // The group does not know the node's secret, so the agent falls back to its join token.
@@ -119,8 +121,8 @@ async fn send_heartbeats(
         let request = readings::heartbeat(machine, number, busy);
         match call::<rpc::Heartbeat>(shared, request).await {
             Ok(answer) => {
-                let times = (sent_ms, shared.clock.wall_ms());
-                shared.options.beats.note(&machine.id, interval, times);
+                let acked_ms = shared.clock.wall_ms();
+                shared.options.beats.note(&machine.id, interval, sent_ms, acked_ms);
                 let next_ms = answer.message.next_interval_ms;
                 if next_ms > 0 {
                     interval = Duration::from_millis(u64::from(next_ms));
@@ -226,15 +228,14 @@ async fn acknowledge(
     command: &api::NodeCommand,
 ) -> Result<(), CallError> {
     let kind = command.r#type();
-    let subject = (machine.id.as_str(), command.command_id.as_str());
     let at_ms = shared.clock.wall_ms();
     let (request, executed) = executor.process(&machine.id, command);
-    shared.receipts.note(subject, kind.as_str_name(), at_ms, |receipt| {
+    shared.receipts.note(&machine.id, &command.command_id, kind.as_str_name(), at_ms, |receipt| {
         receipt.deliveries += 1;
         receipt.executions += u32::from(executed);
     });
     call::<rpc::AckCommand>(shared, request).await?;
-    shared.receipts.note(subject, kind.as_str_name(), at_ms, |receipt| {
+    shared.receipts.note(&machine.id, &command.command_id, kind.as_str_name(), at_ms, |receipt| {
         receipt.acknowledgements += 1;
     });
     Ok(())

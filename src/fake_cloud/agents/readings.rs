@@ -10,7 +10,8 @@ const GPU_MEMORY: i64 = 80 << 30;
 /// Builds the registration request of a simulated node.
 pub(super) fn registration(
     machine: &Machine,
-    (provider, boot): (&str, u64),
+    provider: &str,
+    boot: u64,
 ) -> api::RegisterNodeRequest {
     let mut node_labels = machine.labels.clone();
     if let Some(pool) = machine.labels.get(labels::POOL) {

@@ -51,7 +51,8 @@ impl Receipts {
     /// Updates a command's receipt, creating it on first delivery.
     pub(super) fn note(
         &self,
-        (node_id, command_id): (&str, &str),
+        node_id: &str,
+        command_id: &str,
         kind: &str,
         at_ms: u64,
         change: impl FnOnce(&mut Receipt),

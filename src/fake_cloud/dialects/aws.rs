@@ -168,7 +168,7 @@ async fn describe(
         let label = tag.zip(parameters.get("Filter.1.Value.1").map(String::as_str));
         let after = parameters.get("NextToken").map_or("", String::as_str);
         let size = parameters.get("MaxResults").and_then(|size| size.parse().ok()).unwrap_or(1_000);
-        native::list(service, request_info, label, (after, size)).await?
+        native::list(service, request_info, label, after, size).await?
     } else {
         let mut found = Vec::new();
         for id in ids {

@@ -87,8 +87,10 @@ struct Item {
 async fn insert(
     State(service): State<Service>,
     Extension(operations): Extension<Operations>,
-    (Path((_, zone)), Query(query)): (Path<(String, String)>, Query<Parameters>),
-    (request_info, headers): (RequestInfo, HeaderMap),
+    Path((_, zone)): Path<(String, String)>,
+    Query(query): Query<Parameters>,
+    request_info: RequestInfo,
+    headers: HeaderMap,
     body: Bytes,
 ) -> Response {
     let begun = async {

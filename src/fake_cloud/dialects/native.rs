@@ -106,7 +106,8 @@ pub(super) async fn list(
     service: &Service,
     request_info: RequestInfo,
     label: Option<(&str, &str)>,
-    (after, size): (&str, usize),
+    after: &str,
+    size: usize,
 ) -> Result<(Vec<Machine>, String), Refused> {
     let label = label.map(|(name, value)| ("label".to_owned(), format!("{name}={value}")));
     let page =
@@ -127,7 +128,7 @@ pub(super) async fn list_all(
 ) -> Result<Vec<Machine>, Refused> {
     let (mut machines, mut after) = (Vec::new(), String::new());
     loop {
-        let (page, next) = list(service, request_info.clone(), label, (&after, 1_000)).await?;
+        let (page, next) = list(service, request_info.clone(), label, &after, 1_000).await?;
         machines.extend(page);
         if next.is_empty() {
             return Ok(machines);

@@ -14,7 +14,7 @@ pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Co
             let location = (section.key(key), entry.key_span.clone());
             let (fleet, policy) =
                 navarch_config::read_block(section.report, location, &entry.node, folder)?;
-            let fleet = with_policy(section, key, (fleet, policy.as_deref()))?;
+            let fleet = with_policy(section, key, fleet, policy.as_deref())?;
             Some(Configuration { fleet, yaml: Yaml::from(&entry.node) })
         }
         DocumentValue::Null | DocumentValue::Scalar { .. } | DocumentValue::List(_) => {
@@ -35,7 +35,8 @@ fn load(path: &Path) -> Result<Configuration, ConfigError> {
 fn with_policy(
     section: &Section<'_>,
     key: &str,
-    (mut fleet, policy): (FleetSpec, Option<&Path>),
+    mut fleet: FleetSpec,
+    policy: Option<&Path>,
 ) -> Option<FleetSpec> {
     if let Some(path) = policy {
         let text = navarch_config::read_policy(path);

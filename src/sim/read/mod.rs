@@ -100,7 +100,7 @@ fn read_scenario(report: &Report, document: &DocumentNode, folder: &Path) -> Opt
     let training = training::read(&file, &mut config.fleet);
     let names = Names::of(report, document, &config.fleet, folder);
     let clouds = clouds::read(&file, &names);
-    let timeline = timeline::read(&file, &names, (duration_ms, folder));
+    let timeline = timeline::read(&file, &names, duration_ms, folder);
     let assertions = assertions::read(&file, &names, duration_ms);
     Some(Scenario {
         name: name?,

@@ -48,12 +48,12 @@ impl Names {
 
     /// Parses a required pool name and checks that the pool exists.
     pub(super) fn pool(&self, section: &Section<'_>, key: &str) -> Option<String> {
-        known(section, key, ("pool", &self.pools))
+        known(section, key, "pool", &self.pools)
     }
 
     /// Parses a required provider name and checks that the provider exists.
     pub(super) fn provider(&self, section: &Section<'_>, key: &str) -> Option<String> {
-        known(section, key, ("provider", &self.providers))
+        known(section, key, "provider", &self.providers)
     }
 
     /// Returns all provider names.
@@ -62,11 +62,7 @@ impl Names {
     }
 }
 
-fn known(
-    section: &Section<'_>,
-    key: &str,
-    (what, names): (&str, &BTreeSet<String>),
-) -> Option<String> {
+fn known(section: &Section<'_>, key: &str, what: &str, names: &BTreeSet<String>) -> Option<String> {
     let name = section.required_text(key, names.first().map_or("training", String::as_str))?;
     if names.contains(&name) {
         return Some(name);

@@ -46,7 +46,8 @@ const HOLD_MS: u64 = 3_600_000;
 pub(super) fn read(
     file: &Section<'_>,
     names: &Names,
-    (duration_ms, folder): (u64, &Path),
+    duration_ms: u64,
+    folder: &Path,
 ) -> Vec<TimedStep> {
     let marks = file.sections("timeline", &KEYS);
     let read = |mark: &Section<'_>| {

@@ -110,7 +110,7 @@ impl Jobs {
     }
 
     /// Removes jobs from nodes that are out of service, and fills vacancies with active nodes.
-    pub(super) fn schedule(&mut self, (fleet, pool): (&FleetState, &str), hardware: &Hardware) {
+    pub(super) fn schedule(&mut self, fleet: &FleetState, pool: &str, hardware: &Hardware) {
         let out: BTreeSet<&str> = fleet
             .inactive_nodes()
             .filter(|node| is_out(node))
@@ -128,7 +128,7 @@ impl Jobs {
         self.vacancies
             .retain(|one| self.slots[one.slot].node.is_none() || hardware.is_faulty(&one.node));
         if !self.vacancies.is_empty() {
-            self.fill((fleet, pool), hardware);
+            self.fill(fleet, pool, hardware);
         }
         let spares = fleet
             .ready_spares(pool)
@@ -136,7 +136,7 @@ impl Jobs {
         self.spares = spares.collect();
     }
 
-    fn fill(&mut self, (fleet, pool): (&FleetState, &str), hardware: &Hardware) {
+    fn fill(&mut self, fleet: &FleetState, pool: &str, hardware: &Hardware) {
         let taken = self.nodes();
         let free = fleet
             .nodes_in_pool(pool)

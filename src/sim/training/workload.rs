@@ -50,8 +50,10 @@ pub(crate) struct Workload {
 
 impl Workload {
     pub(crate) fn new(
-        (scenario, plan): (&Scenario, &TrainingPlan),
-        (hardware, agents): (SharedHardware, Arc<Agents>),
+        scenario: &Scenario,
+        plan: &TrainingPlan,
+        hardware: SharedHardware,
+        agents: Arc<Agents>,
         rng: &SharedRng,
     ) -> Self {
         let pool = scenario.config.fleet.pools.iter().find(|pool| pool.name == plan.pool);
@@ -90,15 +92,15 @@ impl Workload {
         while let Some(failure) =
             self.failures.pop_front_if(|one| self.start_ms + one.at_ms <= now_ms)
         {
-            self.fail((fleet, hardware), failure, now_ms);
+            self.fail(fleet, hardware, failure, now_ms);
         }
-        let mut proposals = self.begin_repairs((fleet, hardware), now_ms);
-        proposals.extend(self.end_repairs((fleet, hardware), now_ms));
+        let mut proposals = self.begin_repairs(fleet, hardware, now_ms);
+        proposals.extend(self.end_repairs(fleet, hardware, now_ms));
         if self.changed_ms == now_ms {
-            self.jobs.schedule((fleet, &self.plan.pool), hardware);
+            self.jobs.schedule(fleet, &self.plan.pool, hardware);
             self.agents.set_busy(&self.plan.pool, &self.jobs.nodes());
         }
-        self.jobs.start(fleet, |node| cause((fleet, hardware), node));
+        self.jobs.start(fleet, |node| cause(fleet, hardware, node));
         proposals
     }
 
@@ -154,7 +156,8 @@ impl Workload {
 
     fn fail(
         &mut self,
-        (fleet, hardware): (&FleetState, &mut Hardware),
+        fleet: &FleetState,
+        hardware: &mut Hardware,
         drawn: DrawnFailure,
         now_ms: u64,
     ) {
@@ -195,7 +198,8 @@ impl Workload {
     /// immediately.
     fn begin_repairs(
         &self,
-        (fleet, hardware): (&FleetState, &mut Hardware),
+        fleet: &FleetState,
+        hardware: &mut Hardware,
         now_ms: u64,
     ) -> Vec<(Kind, String)> {
         let mut proposals = Vec::new();
@@ -216,7 +220,8 @@ impl Workload {
 
     fn end_repairs(
         &mut self,
-        (fleet, hardware): (&FleetState, &mut Hardware),
+        fleet: &FleetState,
+        hardware: &mut Hardware,
         now_ms: u64,
     ) -> Vec<(Kind, String)> {
         let mut proposals = Vec::new();
@@ -251,7 +256,7 @@ impl Workload {
 }
 
 /// Returns what a job is waiting for while its node `id` is out of service.
-fn cause((fleet, hardware): (&FleetState, &Hardware), id: &str) -> Cause {
+fn cause(fleet: &FleetState, hardware: &Hardware, id: &str) -> Cause {
     let failed = fleet.node(id).filter(|node| node.wants_attention());
     let stays = failed
         .and_then(|node| fleet.instance_of(node))

@@ -38,10 +38,12 @@ impl Drop for Call {
 impl CachedQuery {
     /// Starts a request. The previous request must have finished or been for a different query.
     pub(super) fn begin(
-        (spec, query): (&PrometheusSpec, &str),
+        spec: &PrometheusSpec,
+        query: &str,
         previous: Option<&Self>,
         now_ms: u64,
-        (spawner, call): (&dyn Spawner, impl Future<Output = Result<f64, String>> + Send + 'static),
+        spawner: &dyn Spawner,
+        call: impl Future<Output = Result<f64, String>> + Send + 'static,
     ) -> Self {
         let (sender, answer) = watch::channel(None);
         let task = spawner.spawn("prometheus-query", async move {

@@ -139,7 +139,7 @@ impl Prometheus {
                 Err(reason) => Err(reason),
             }
         };
-        CachedQuery::begin((spec, query(spec, metric)), previous, now_ms, (&*self.spawner, call))
+        CachedQuery::begin(spec, query(spec, metric), previous, now_ms, &*self.spawner, call)
     }
 }
 
