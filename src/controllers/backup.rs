@@ -235,7 +235,7 @@ impl Controller for Backups {
         self.situation(fleet, now_ms).rest()
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

@@ -10,7 +10,7 @@ use futures::{
     future::{BoxFuture, FutureExt as _},
     stream::FuturesUnordered,
 };
-use navarch_fleet::{FleetState, Instance, InstanceId, InstanceState, ProviderName};
+use navarch_fleet::{EventKind, FleetState, Instance, InstanceId, InstanceState, ProviderName};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, ProviderError, set_up::set_up_of};
@@ -280,8 +280,8 @@ impl Controller for Bootstrapper {
         if self.machines.is_empty() { IDLE_PERIOD } else { BUSY_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["instance-bought"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::InstanceBought]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

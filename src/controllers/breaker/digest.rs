@@ -47,7 +47,7 @@ impl Controller for Digest {
         PERIOD
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use navarch_fleet::{FleetState, Instance, LogTime, NodeId, SchedulingState};
+use navarch_fleet::{EventKind, FleetState, Instance, LogTime, NodeId, SchedulingState};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
 use navarch_provider::{Machine, ProviderError, labels, observes};
@@ -328,8 +328,8 @@ impl Controller for Orphans {
         PERIOD
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["provider-added", "node-drained"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::ProviderAdded, EventKind::NodeDrained]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

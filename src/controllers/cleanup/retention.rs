@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{EventKind, FleetState, LogTime};
 use navarch_proto::fleet::{DropExpired, ExpireCommands, PausePool, proposal::Kind};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
@@ -29,12 +29,12 @@ impl Controller for Retention {
         Duration::from_millis(left_ms).clamp(SHORTEST_PERIOD, LONGEST_PERIOD)
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         // These events can introduce a deadline that is earlier than all known ones.
-        &["command-queued", "pool-paused"]
+        &[EventKind::CommandQueued, EventKind::PoolPaused]
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, Instance, InstanceState, ProviderName};
+use navarch_fleet::{EventKind, FleetState, Instance, InstanceState, ProviderName};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
 use navarch_provider::{
@@ -153,8 +153,8 @@ impl Controller for Terminator {
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["instance-failed", "instance-terminating"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::InstanceFailed, EventKind::InstanceTerminating]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

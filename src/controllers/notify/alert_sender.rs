@@ -61,7 +61,7 @@ impl Controller for AlertSender {
         if self.failing { RETRY_INTERVAL } else { PERIOD }
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

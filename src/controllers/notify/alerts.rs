@@ -4,7 +4,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{EventKind, FleetState, LogTime};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordAlert, proposal::Kind, record_alert::Step};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -75,11 +75,11 @@ impl Controller for Alerts {
         if has_lost { IDLE_PERIOD } else { PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["node-lost", "node-found"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::NodeLost, EventKind::NodeFound]
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

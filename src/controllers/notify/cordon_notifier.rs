@@ -215,11 +215,11 @@ impl Controller for CordonNotifier {
         if self.waiting.is_empty() { IDLE_PERIOD } else { BUSY_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["node-cordoned", "node-uncordoned", "node-drain-refused"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::NodeCordoned, EventKind::NodeUncordoned, EventKind::NodeDrainRefused]
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

@@ -1,7 +1,9 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{Drain, FleetState, LogTime, Node, SchedulerStatus, SchedulingState};
+use navarch_fleet::{
+    Drain, EventKind, FleetState, LogTime, Node, SchedulerStatus, SchedulingState,
+};
 use navarch_host::Instant;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
 use navarch_proto::fleet::{
@@ -225,11 +227,11 @@ impl Controller for Drainer {
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["node-draining"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::NodeDraining]
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

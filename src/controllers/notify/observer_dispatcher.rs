@@ -159,11 +159,16 @@ impl Controller for ObserverDispatcher {
         if self.queues.iter().any(ObserverQueue::waits) { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["node-health-changed", "node-uncordoned", "instance-failed", "fleet-spec-applied"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[
+            EventKind::NodeHealthChanged,
+            EventKind::NodeUncordoned,
+            EventKind::InstanceFailed,
+            EventKind::FleetSpecApplied,
+        ]
     }
 
-    fn works_while_adopting(&self) -> bool {
+    fn runs_in_adopt_mode(&self) -> bool {
         true
     }
 

@@ -7,7 +7,7 @@ use std::{
 use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_fleet::{
-    FleetState, Instance, InstanceId, InstanceState, LogTime, PoolName, ProviderName,
+    EventKind, FleetState, Instance, InstanceId, InstanceState, LogTime, PoolName, ProviderName,
 };
 use navarch_host::{
     Instant,
@@ -288,15 +288,15 @@ impl Controller for Provisioner {
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         &[
-            "pool-created",
-            "pool-changed",
-            "pool-scaled",
-            "pool-decided",
-            "instance-failed",
-            "instance-terminating",
-            "instance-terminated",
+            EventKind::PoolCreated,
+            EventKind::PoolChanged,
+            EventKind::PoolScaled,
+            EventKind::PoolDecided,
+            EventKind::InstanceFailed,
+            EventKind::InstanceTerminating,
+            EventKind::InstanceTerminated,
         ]
     }
 

@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, Instance, InstanceState};
+use navarch_fleet::{EventKind, FleetState, Instance, InstanceState};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
@@ -167,9 +167,9 @@ impl Controller for StaleInstances {
         Duration::from_millis(left_ms.clamp(SHORTEST_PERIOD_MS.min(interval_ms), interval_ms))
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         // These events can introduce a deadline that is earlier than all known ones.
-        &["instance-bought", "instance-booted"]
+        &[EventKind::InstanceBought, EventKind::InstanceBooted]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{CommandState, FleetState, Node, NodeCommand, SchedulingState};
+use navarch_fleet::{CommandState, EventKind, FleetState, Node, NodeCommand, SchedulingState};
 use navarch_proto::{
     api::{CommandResult, HealthEventType},
     fleet::{AcknowledgeCommand, MarkDelivered, proposal::Kind},
@@ -147,8 +147,8 @@ impl Controller for HostRepairs {
         IDLE_PERIOD
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["command-queued", "node-found"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::CommandQueued, EventKind::NodeFound]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_fleet::{EventKind, FleetState, LogTime, Node};
 use navarch_proto::fleet::proposal::Kind;
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
@@ -124,20 +124,20 @@ impl Controller for Replacer {
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         &[
-            "node-lost",
-            "node-health-changed",
-            "node-drained",
-            "command-finished",
-            "command-expired",
-            "node-found",
-            "node-uncordoned",
-            "breaker-closed",
-            "breaker-overridden",
-            "breaker-reset",
-            "instance-terminated",
-            "instance-running",
+            EventKind::NodeLost,
+            EventKind::NodeHealthChanged,
+            EventKind::NodeDrained,
+            EventKind::CommandFinished,
+            EventKind::CommandExpired,
+            EventKind::NodeFound,
+            EventKind::NodeUncordoned,
+            EventKind::BreakerClosed,
+            EventKind::BreakerOverridden,
+            EventKind::BreakerReset,
+            EventKind::InstanceTerminated,
+            EventKind::InstanceRunning,
         ]
     }
 

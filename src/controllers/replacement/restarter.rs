@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{CommandState, FleetState, Instance, NodeCommand};
+use navarch_fleet::{CommandState, EventKind, FleetState, Instance, NodeCommand};
 use navarch_proto::{
     api::CommandResult,
     fleet::{AcknowledgeCommand, MarkDelivered, proposal::Kind},
@@ -113,8 +113,8 @@ impl Controller for Restarter {
         if due(fleet).is_empty() { IDLE_PERIOD } else { BUSY_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["command-queued"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::CommandQueued]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

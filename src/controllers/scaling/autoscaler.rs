@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_fleet::{
-    FleetState, InstanceState, LogTime, Pool, limits::MAX_REASON_BYTES, needs_demand,
+    EventKind, FleetState, InstanceState, LogTime, Pool, limits::MAX_REASON_BYTES, needs_demand,
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
 use navarch_scaling::{
@@ -239,8 +239,8 @@ impl Controller for Autoscaler {
         Duration::from_millis(fleet.settings().autoscale_interval_ms)
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["pool-created", "pool-changed"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::PoolCreated, EventKind::PoolChanged]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

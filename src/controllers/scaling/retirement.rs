@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::FleetState;
+use navarch_fleet::{EventKind, FleetState};
 use navarch_proto::fleet::{RemovePool, RemoveProvider, Settings, proposal::Kind};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
@@ -59,8 +59,13 @@ impl Controller for Retirement {
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        &["pool-retiring", "provider-retiring", "instance-terminated", "instance-failed"]
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[
+            EventKind::PoolRetiring,
+            EventKind::ProviderRetiring,
+            EventKind::InstanceTerminated,
+            EventKind::InstanceFailed,
+        ]
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {

@@ -1,7 +1,9 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{Drain, FleetState, Instance, InstanceState, Node, Pool, SchedulingState};
+use navarch_fleet::{
+    Drain, EventKind, FleetState, Instance, InstanceState, Node, Pool, SchedulingState,
+};
 use navarch_proto::fleet::{
     DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, TerminateInstance, UncordonNode,
     proposal::Kind,
@@ -201,16 +203,16 @@ impl Controller for ScaleDown {
         Duration::from_secs(5)
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         &[
-            "pool-changed",
-            "pool-retiring",
-            "pool-scaled",
-            "pool-decided",
-            "pool-resumed",
-            "node-drained",
-            "instance-running",
-            "instance-bought",
+            EventKind::PoolChanged,
+            EventKind::PoolRetiring,
+            EventKind::PoolScaled,
+            EventKind::PoolDecided,
+            EventKind::PoolResumed,
+            EventKind::NodeDrained,
+            EventKind::InstanceRunning,
+            EventKind::InstanceBought,
         ]
     }
 

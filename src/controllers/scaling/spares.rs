@@ -1,7 +1,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{FleetState, Node, Pool, PoolName};
+use navarch_fleet::{EventKind, FleetState, Node, Pool, PoolName};
 use navarch_proto::fleet::{ActivateSpare, ReserveSpare, proposal::Kind};
 use navarch_scaling::removal_order;
 use navarch_store::{
@@ -79,18 +79,18 @@ impl Controller for Spares {
         IDLE_PERIOD
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         &[
-            "node-lost",
-            "node-found",
-            "node-health-changed",
-            "node-draining",
-            "node-drain-refused",
-            "instance-failed",
-            "spare-reserved",
-            "pool-changed",
-            "pool-scaled",
-            "pool-decided",
+            EventKind::NodeLost,
+            EventKind::NodeFound,
+            EventKind::NodeHealthChanged,
+            EventKind::NodeDraining,
+            EventKind::NodeDrainRefused,
+            EventKind::InstanceFailed,
+            EventKind::SpareReserved,
+            EventKind::PoolChanged,
+            EventKind::PoolScaled,
+            EventKind::PoolDecided,
         ]
     }
 

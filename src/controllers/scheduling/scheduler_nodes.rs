@@ -6,7 +6,7 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{StreamExt as _, stream};
-use navarch_fleet::{FleetState, Node, SchedulerStatus, SchedulingState};
+use navarch_fleet::{EventKind, FleetState, Node, SchedulerStatus, SchedulingState};
 use navarch_host::Instant;
 use navarch_proto::fleet::{
     NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
@@ -46,13 +46,13 @@ const UNKNOWN_FOR: Duration = Duration::from_secs(30);
 const RECORDS: usize = 1_000;
 /// Event kinds that trigger an immediate sync, because they determine whether jobs may start on a
 /// node.
-const CHANGES: &[&str] = &[
-    "node-cordoned",
-    "node-uncordoned",
-    "node-draining",
-    "node-health-changed",
-    "node-lost",
-    "node-found",
+const CHANGES: &[EventKind] = &[
+    EventKind::NodeCordoned,
+    EventKind::NodeUncordoned,
+    EventKind::NodeDraining,
+    EventKind::NodeHealthChanged,
+    EventKind::NodeLost,
+    EventKind::NodeFound,
 ];
 
 /// The controller that polls each scheduler, applies the fleet's cordons and drains to it, and
@@ -97,7 +97,7 @@ impl SchedulerNodes {
             let lane = lane(spec);
             let has_changes = self.memories.get(&lane).is_some_and(|memory| {
                 let mut events = fleet.events_since(memory.event_index, usize::MAX);
-                events.any(|event| CHANGES.contains(&event.kind.as_str()))
+                events.any(|event| CHANGES.iter().any(|kind| kind.as_str() == event.kind))
             });
             if self.calls.is_busy(&lane) || !(has_changes || self.polls.is_due(&lane, now)) {
                 continue;
@@ -337,7 +337,7 @@ impl Controller for SchedulerNodes {
         if schedulers(fleet).is_empty() { IDLE_PERIOD } else { BUSY_PERIOD }
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
+    fn trigger_events(&self) -> &'static [EventKind] {
         CHANGES
     }
 

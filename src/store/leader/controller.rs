@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch_fleet::FleetState;
+use navarch_fleet::{EventKind, FleetState};
 
 use super::{LeaderSession, Report};
 
@@ -20,6 +20,13 @@ pub trait Controller: Send + 'static {
     /// Returns the kinds of fleet events that trigger an early pass. Events caused by this
     /// controller are ignored. An event is only a hint: its contents are not passed to the
     /// controller.
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[]
+    }
+
+    /// Returns more trigger events by name, in addition to
+    /// [`trigger_events`](Self::trigger_events).
+    #[deprecated(since = "0.3.0", note = "implement `trigger_events` instead")]
     fn wakes_on(&self) -> &'static [&'static str] {
         &[]
     }
@@ -27,6 +34,13 @@ pub trait Controller: Send + 'static {
     /// Returns whether the controller also runs while a restored fleet is in adopt mode. Only
     /// controllers that never launch, terminate, quarantine or scale may do so. The default is
     /// `false`.
+    fn runs_in_adopt_mode(&self) -> bool {
+        #[allow(deprecated, reason = "existing controllers implement the released method")]
+        self.works_while_adopting()
+    }
+
+    /// The old name of [`runs_in_adopt_mode`](Self::runs_in_adopt_mode), which calls it by default.
+    #[deprecated(since = "0.3.0", note = "renamed to `runs_in_adopt_mode`")]
     fn works_while_adopting(&self) -> bool {
         false
     }

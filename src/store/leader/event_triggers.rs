@@ -21,7 +21,7 @@ pub(super) struct EventTriggers {
 struct Trigger {
     /// The controller's actor name. Events from this actor do not wake the controller.
     actor: String,
-    kinds: &'static [&'static str],
+    kinds: Vec<&'static str>,
     wake: Arc<Notify>,
 }
 
@@ -29,9 +29,12 @@ impl EventTriggers {
     /// Subscribes a controller to its trigger events and returns the handle that wakes it.
     pub(super) fn subscribe(&mut self, controller: &dyn Controller) -> Arc<Notify> {
         let wake = Arc::<Notify>::default();
+        #[allow(deprecated, reason = "existing controllers implement the released method")]
+        let mut kinds = controller.wakes_on().to_vec();
+        kinds.extend(controller.trigger_events().iter().map(|kind| kind.as_str()));
         self.triggers.push(Trigger {
             actor: format!("controller:{}", controller.name()),
-            kinds: controller.wakes_on(),
+            kinds,
             wake: Arc::clone(&wake),
         });
         wake
@@ -56,17 +59,69 @@ impl EventTriggers {
             return;
         }
         for event in fleet.events_since(last_index, EVENTS_PER_POLL) {
-            let woken = self.triggers.iter().filter(|trigger| trigger.wakes_on(event));
+            let woken = self.triggers.iter().filter(|trigger| trigger.matches(event));
             woken.for_each(|trigger| trigger.wake.notify_one());
         }
     }
 }
 
 impl Trigger {
-    fn wakes_on(&self, event: &FleetEvent) -> bool {
+    fn matches(&self, event: &FleetEvent) -> bool {
         let kind = event.kind.as_str();
         // Leaving adopt mode wakes every controller, because paused controllers have work pending.
-        let released = kind == EventKind::AdoptionEnded.as_str();
-        released || (self.kinds.contains(&kind) && event.actor != self.actor)
+        let adoption_ended = kind == EventKind::AdoptionEnded.as_str();
+        adoption_ended || (self.kinds.contains(&kind) && event.actor != self.actor)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use async_trait::async_trait;
+
+    use super::*;
+    use crate::leader::{LeaderSession, Report};
+
+    /// A controller that still implements the methods of release 0.2.0.
+    struct Legacy;
+
+    #[async_trait]
+    impl Controller for Legacy {
+        fn name(&self) -> &'static str {
+            "legacy"
+        }
+
+        fn period(&self, _: &FleetState, _: u64) -> Duration {
+            Duration::from_secs(1)
+        }
+
+        fn trigger_events(&self) -> &'static [EventKind] {
+            &[EventKind::NodeFound]
+        }
+
+        fn wakes_on(&self) -> &'static [&'static str] {
+            &["node-lost"]
+        }
+
+        fn works_while_adopting(&self) -> bool {
+            true
+        }
+
+        async fn reconcile(&mut self, _: &LeaderSession) -> Report {
+            Report::default()
+        }
+    }
+
+    #[test]
+    fn deprecated_controller_methods_are_still_honored() {
+        let mut triggers = EventTriggers::default();
+        triggers.subscribe(&Legacy);
+        let matches = |kind: &str| {
+            let event = FleetEvent { kind: kind.to_owned(), ..FleetEvent::default() };
+            triggers.triggers[0].matches(&event)
+        };
+        assert_eq!(["node-lost", "node-found", "pool-held"].map(matches), [true, true, false]);
+        assert!(Legacy.runs_in_adopt_mode());
     }
 }

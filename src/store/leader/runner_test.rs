@@ -1,7 +1,7 @@
 use std::sync::Mutex;
 
 use async_trait::async_trait;
-use navarch_fleet::FleetState;
+use navarch_fleet::{EventKind, FleetState};
 use navarch_host::{Clock, Instant, SystemSpawner};
 use navarch_proto::fleet::{BeginAdoption, EndAdoption, OpenSession, proposal::Kind};
 
@@ -40,8 +40,8 @@ impl Controller for Scripted {
         self.period
     }
 
-    fn wakes_on(&self) -> &'static [&'static str] {
-        if self.wakes { &["session-opened"] } else { &[] }
+    fn trigger_events(&self) -> &'static [EventKind] {
+        if self.wakes { &[EventKind::SessionOpened] } else { &[] }
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
