@@ -22,7 +22,7 @@ use super::{
 
 /// Assumed maximum delay before a new machine appears in AWS and Google Cloud listings. The orphan
 /// sweep assumes the same delay.
-pub(super) const LISTING_LAG: Duration = Duration::from_secs(60);
+pub const LISTING_LAG: Duration = Duration::from_secs(60);
 
 /// An HTTP client for a cloud's API.
 pub(super) struct CloudApi {

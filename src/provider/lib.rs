@@ -70,7 +70,7 @@ pub use self::call_counts::CallCounts;
 #[doc(hidden)]
 pub use aws::signed_by;
 #[doc(hidden)]
-pub use cloud::observes;
+pub use cloud::{LISTING_LAG, observes};
 pub use contract::{CallRate, HostFault, Provider, Restart, Termination};
 #[allow(deprecated, reason = "released name")]
 pub use custom::{BuildOwn, OwnProviders};

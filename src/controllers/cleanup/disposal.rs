@@ -31,9 +31,7 @@ pub(super) enum Obstacle {
 impl<'a> Disposal<'a> {
     /// Indexes the standalone nodes, which scans the whole fleet.
     pub(super) fn new(fleet: &'a FleetState, schedulers: &'a Schedulers, now_ms: u64) -> Self {
-        let named = |node: &'a Arc<Node>| {
-            Some((node.inventory().metadata?.labels.remove(INSTANCE_LABEL)?, node))
-        };
+        let named = |node: &'a Arc<Node>| Some((node.label(INSTANCE_LABEL)?, node));
         let by_instance = fleet.nodes().filter(is_standalone).filter_map(named).collect();
         Self { fleet, schedulers, now_ms, by_instance }
     }

@@ -6,13 +6,13 @@ use std::{
 
 use navarch_fleet::{FleetState, Instance, InstanceState, LogTime};
 use navarch_host::Instant;
-use navarch_provider::{Machine, MachineState, labels};
+use navarch_provider::{LISTING_LAG, Machine, MachineState, labels};
 
 use super::ownership::is_recorded_elsewhere;
 use crate::provisioning::unresolved_launches::UnresolvedLaunches;
 
 /// Minimum time between two listings for the second to confirm the first.
-const MIN_LISTING_GAP: Duration = Duration::from_secs(60);
+const MIN_LISTING_GAP: Duration = LISTING_LAG;
 /// This many missing machines or fewer never count as a provider outage.
 const FEW: usize = 2;
 /// Maximum percentage of a pool that one listing can mark as gone. At least one machine is always

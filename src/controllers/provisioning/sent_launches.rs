@@ -25,8 +25,7 @@ impl SentLaunches {
     /// Marks a launch request as withdrawn. Returns false if it was sent, or if an earlier session
     /// created it and may have sent it.
     pub(crate) fn withdraw(&self, fleet: &FleetState, order: &Instance) -> bool {
-        order.created_at > fleet.session().opened_at
-            && self.decide(&order.id, LaunchStatus::Withdrawn)
+        self.is_unsent(fleet, order) && self.decide(&order.id, LaunchStatus::Withdrawn)
     }
 
     /// Records that no attempt so far had an effect, so that the launch request can be withdrawn
