@@ -10,6 +10,7 @@
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
 //! | `surplus` | selects the machines to remove when a pool is above its target |
+//! | `launch_hold` | why a pool's launches are on hold, as text and as a metric label |
 //! | `inputs` | records the inputs of a decision for the log |
 //! | `demand`, `reactive`, `queue`, `scheduled`, `predictive`, `composite` | one strategy each |
 //!
@@ -27,6 +28,7 @@ mod custom_name;
 mod decision;
 mod demand;
 mod inputs;
+mod launch_hold;
 pub mod metrics_source;
 mod needs;
 mod plan;
@@ -51,6 +53,8 @@ pub use decision::{Cause, Decision};
 #[doc(hidden)]
 pub use demand::with_demand;
 pub use inputs::{from_inputs, to_inputs};
+#[doc(hidden)]
+pub use launch_hold::{LaunchHold, hold_label};
 pub use needs::Needs;
 #[allow(deprecated, reason = "released name")]
 pub use plan::Gates;

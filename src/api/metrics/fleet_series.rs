@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::atomic::AtomicU64};
 
 use navarch_fleet::{LogTime, dollars};
+use navarch_scaling::hold_label;
 use navarch_store::View;
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -91,7 +92,7 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
             utilization.get_or_create(&Pool { pool: name.clone() }).set(f64::from(busy) / 100.0);
         }
         if !pool.held_reason.is_empty() {
-            held.get_or_create(&Held { pool: name, kind: kind(&pool.held_reason) }).set(1);
+            held.get_or_create(&Held { pool: name, kind: hold_label(&pool.held_reason) }).set(1);
         }
     }
     registry.register(
@@ -132,16 +133,4 @@ fn register_costs(registry: &mut Registry, view: &View, now: LogTime) {
     }
     let help = "Total cost of a pool's instances over the last 13 months, in US dollars";
     registry.register("pool_spent_dollars", help, spent);
-}
-
-/// Classifies a human-readable hold reason for the `kind` label, by matching the phrases that
-/// provider errors start with.
-fn kind(reason: &str) -> &'static str {
-    let kinds = [
-        ("no capacity", "capacity"),
-        ("quota exceeded", "quota"),
-        ("refused:", "unauthorized"),
-        ("its budget", "budget"),
-    ];
-    kinds.iter().find(|(words, _)| reason.contains(words)).map_or("other", |(_, kind)| kind)
 }

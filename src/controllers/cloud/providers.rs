@@ -14,6 +14,7 @@ use navarch_provider::{
     registry::{self, BuildContext},
     user_data::{Delivery, GroupAddress, compose},
 };
+use navarch_scaling::LaunchHold;
 
 use crate::{bootstrap::access::SshAccess, cloud::rate_limited_provider::RateLimitedProvider};
 
@@ -112,14 +113,10 @@ impl Providers {
         pool: &PoolSpec,
         provider: &ProviderSpec,
         instance_id: &str,
-    ) -> Result<String, String> {
+    ) -> Result<String, LaunchHold> {
         if Delivery::of(pool, provider).has_join_credential(pool) && !self.delivery.has_shared_key()
         {
-            return Err(
-                "its machines prove that they were bought, for which the leading replica has no cluster.join_key; `navarch tls init` \
-                 makes the file, which has to be the same on all replicas (or set user_data: none, and let the image start the agent)"
-                    .to_owned(),
-            );
+            return Err(LaunchHold::NoJoinKey);
         }
         let group = self.delivery.group.as_ref();
         Ok(group.map(|group| compose(pool, provider, instance_id, group)).unwrap_or_default())

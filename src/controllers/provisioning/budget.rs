@@ -1,9 +1,10 @@
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::fleet::PoolSpec;
+use navarch_scaling::LaunchHold;
 
 /// If the pool's cost budget is spent and blocks growth, returns how many replacement launches are
 /// still allowed and the hold reason.
-pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<(u32, String)> {
+pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<(u32, LaunchHold)> {
     let budget = spec.budget.as_ref().filter(|budget| budget.hold)?;
     let spent = fleet.spent_this_month(&spec.name, now);
     if spent < budget.dollars_a_month {
@@ -14,11 +15,8 @@ pub(super) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);
     // Replacements beyond the hourly allowance would count as growth, so the allowance caps them.
     let left = fleet.repurchases_left(spec, now).max(spec.min_nodes.saturating_sub(size));
-    let reason = format!(
-        "its budget for this month of ${:.0} is spent: until the next one only lost machines are bought again; raise \
-         pools.{}.budget.dollars_a_month to go on",
-        budget.dollars_a_month, spec.name
-    );
+    let reason =
+        LaunchHold::CostBudgetSpent { pool: spec.name.clone(), dollars: budget.dollars_a_month };
     Some((lost.min(left), reason))
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `unresolved_launches` | `UnresolvedLaunches`: launch requests with an unknown outcome |
 //! | `placement_state` | a pool's distribution over zones, and the zone for the next launch |
-//! | `purchase_planner` | `PurchasePlanner`: picks provider, region and zone |
+//! | `launch_planner` | `LaunchPlanner`: picks provider, region and zone |
 //! | `shortage` | plans launches for pools that are below their target |
 //! | `budget` | the launches still allowed once a pool's cost budget is spent |
 //! | `launch_response` | converts a provider's launch response into proposals |
@@ -18,11 +18,11 @@
 mod boot_watch;
 mod budget;
 mod launch_attempt;
+pub(super) mod launch_planner;
 pub(super) mod launch_response;
 mod placement_state;
 pub(super) mod provisioner;
 pub(super) mod provisioning_delay;
-pub(super) mod purchase_planner;
 mod sent_launches;
 pub(super) mod shortage;
 pub(super) mod stale_instances;

@@ -15,6 +15,7 @@ use navarch_host::{
 };
 use navarch_proto::fleet::proposal::Kind;
 use navarch_provider::{Machine, Order, ProviderError, RetryAdvice};
+use navarch_scaling::LaunchHold;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::{
@@ -25,7 +26,7 @@ use crate::{
         launch_attempt::{Attempted, LaunchAttempt},
         launch_response::{fail, failure_kind, record_launch},
         sent_launches::SentLaunches,
-        shortage::{self, PurchasePlanner},
+        shortage::{self, LaunchPlanner},
         unresolved_launches::UnresolvedLaunches,
         withdrawal::{unneeded, withdraw},
     },
@@ -50,13 +51,13 @@ pub(crate) struct Provisioner {
     unresolved_orders: UnresolvedLaunches,
     sent: SentLaunches,
     /// The latest error of each launch request that is still unconfirmed after several attempts.
-    complaints: BTreeMap<InstanceId, Complaint>,
+    launch_errors: BTreeMap<InstanceId, LaunchError>,
 }
 
 /// A provider error that leaves a launch request unconfirmed.
-struct Complaint {
+struct LaunchError {
     pool: PoolName,
-    text: String,
+    hold: LaunchHold,
 }
 
 impl Provisioner {
@@ -68,7 +69,7 @@ impl Provisioner {
             retries,
             unresolved_orders: UnresolvedLaunches::default(),
             sent: SentLaunches::default(),
-            complaints: BTreeMap::new(),
+            launch_errors: BTreeMap::new(),
         }
     }
 
@@ -89,11 +90,9 @@ impl Provisioner {
         let clouds = wanted.filter_map(|name| self.providers.get(&fleet, name).ok());
         join_all(clouds.map(async |cloud| cloud.refresh_offers().await)).await;
         let now = LogTime::from_ms(leader.now_ms());
-        let complaints = self.complaints.values();
-        let complaints: BTreeMap<_, _> =
-            complaints.map(|one| (one.pool.as_str(), one.text.as_str())).collect();
+        let errors = self.launch_errors.values().map(|one| (one.pool.as_str(), &one.hold));
         let planner =
-            PurchasePlanner::new(&fleet, &self.providers, now).with_launch_errors(&complaints);
+            LaunchPlanner::new(&fleet, &self.providers, now).with_launch_errors(errors.collect());
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.chance());
         let steps = shortage::plan(&planner, new_id);
@@ -141,7 +140,7 @@ impl Provisioner {
         self.retries.retain(open);
         self.unresolved_orders.retain(open);
         self.sent.retain(open);
-        self.complaints.retain(|id, _| open(id));
+        self.launch_errors.retain(|id, _| open(id));
     }
 
     fn due(&self, fleet: &FleetState, now: Instant) -> Due {
@@ -184,7 +183,7 @@ impl Provisioner {
         }
         let refused = answer.as_ref().err().is_some_and(refuses);
         self.unresolved_orders.set_refused(&instance.id, refused);
-        let mut complaint = None;
+        let mut launch_error = None;
         match answer {
             Ok(machine) => {
                 let steps = record_launch(&leader.view().fleet, instance, machine);
@@ -200,12 +199,12 @@ impl Provisioner {
                     report.fail(format!("launch request {id}: {error}"));
                     let attempts =
                         self.retries.failed_with_delay(instance.id.clone(), now(leader), pause);
-                    self.complain(instance, attempts, &error);
+                    self.record_error(instance, attempts, &error);
                     return;
                 }
                 RetryAdvice::Ambiguous => {
                     report.fail(format!("launch request {id} has an unknown outcome: {error}"));
-                    complaint = Some(error);
+                    launch_error = Some(error);
                 }
             },
         }
@@ -213,8 +212,8 @@ impl Provisioner {
         // called in a tight loop.
         if report.failed > failed {
             let attempts = self.retries.failed(instance.id.clone(), now(leader));
-            if let Some(error) = complaint {
-                self.complain(instance, attempts, &error);
+            if let Some(error) = launch_error {
+                self.record_error(instance, attempts, &error);
             }
         }
     }
@@ -241,11 +240,14 @@ impl Provisioner {
 
     /// Remembers a launch request's repeated error, so that it can be shown in the pool's hold
     /// reason.
-    fn complain(&mut self, instance: &Instance, attempts: u32, error: &ProviderError) {
+    fn record_error(&mut self, instance: &Instance, attempts: u32, error: &ProviderError) {
         if attempts > 1 {
-            let text = format!("{} does not settle an order: {error}", instance.provider);
-            let complaint = Complaint { pool: instance.pool.clone(), text };
-            self.complaints.insert(instance.id.clone(), complaint);
+            let hold = LaunchHold::Unconfirmed {
+                provider: instance.provider.to_string(),
+                error: error.to_string(),
+            };
+            let launch_error = LaunchError { pool: instance.pool.clone(), hold };
+            self.launch_errors.insert(instance.id.clone(), launch_error);
         }
     }
 }

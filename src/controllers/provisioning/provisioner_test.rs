@@ -118,7 +118,7 @@ async fn unauthorized_or_unreachable_provider_falls_back_to_next() {
         let refusals = ["cloud", "other"].map(|name| {
             let refused = || LaunchResponse::Refused(error("no such project".to_owned()));
             world.clouds[name].script_launches((0..times).map(|_| refused()));
-            format!("{name} does not sell h100-8x in \"eu\" now: ")
+            format!("{name} cannot launch h100-8x in \"eu\" now: ")
         });
         let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
         let mut held = String::new();
@@ -154,7 +154,7 @@ async fn unauthorized_retry_after_ambiguous_attempt_keeps_launch_pending() {
         world.advance(1).await;
     }
     let held = world.fleet().pool("a").unwrap().held_reason.to_string();
-    assert_eq!(held, "cloud does not settle an order: refused: key expired");
+    assert_eq!(held, "cloud has not confirmed a launch request: refused: key expired");
     for _ in 0..9 {
         world.reconcile(&mut provisioner);
         world.advance(1).await;

@@ -10,12 +10,13 @@ use navarch_host::{
 };
 use navarch_proto::fleet::{HoldPool, PoolSpec, RetryPool, proposal::Kind};
 use navarch_provider::drift::lacks_zone;
+use navarch_scaling::LaunchHold;
 use uuid::Builder;
 
 use super::budget;
 
 pub(crate) use crate::provisioning::{
-    placement_state::PlacementState, purchase_planner::PurchasePlanner,
+    launch_planner::LaunchPlanner, placement_state::PlacementState,
 };
 
 /// Maximum number of launch requests per pass. The next pass plans the rest.
@@ -24,31 +25,18 @@ const LAUNCHES_PER_PASS: usize = 256;
 /// Maximum length of a hold reason in bytes, which is below the limit of a pool record.
 const LONGEST_REASON: usize = 500;
 
-/// The hold reason for a paused pool.
-pub(crate) const PAUSED: &str = "an operator paused the pool";
-
-/// The hold reason for a pool whose breaker is open.
-const STOPPED: &str =
-    "a breaker is open: until it closes, the pool is only brought back to its minimum";
-
-/// The hold reason for a pool whose instances, including terminating ones, have reached
-/// `max_nodes`.
-const FULL: &str = "as many machines as max_nodes allows are not known to be gone";
-
 /// Plans launch requests for every pool below its target, within its maximum, and updates each
 /// pool's hold reason. A pool's size includes requested and booting instances, so that none is
 /// launched twice.
-pub(crate) fn plan(planner: &PurchasePlanner<'_>, mut new_id: impl FnMut() -> String) -> Vec<Kind> {
+pub(crate) fn plan(planner: &LaunchPlanner<'_>, mut new_id: impl FnMut() -> String) -> Vec<Kind> {
     let Some(spec) = planner.fleet.spec() else { return Vec::new() };
     let short = spec.pools.iter().filter(|pool| missing(planner.fleet, pool) > 0).count();
-    let mut open = open_orders(planner.fleet);
+    let mut open = pending_launches(planner.fleet);
     // The per-pass limit is split between pools, so that a large pool does not starve the others.
     let share = (LAUNCHES_PER_PASS / short.max(1)).max(1);
     let plan_pool = |pool| {
-        let (mut steps, mut held) = orders(planner, pool, share, &mut open, &mut new_id);
-        if held.is_empty() {
-            held = planner.complaint(&pool.name);
-        }
+        let (mut steps, held) = plan_launches(planner, pool, share, &mut open, &mut new_id);
+        let held = held.or_else(|| planner.launch_error(&pool.name));
         steps.extend(hold(planner.fleet, pool, held));
         steps.extend(serving(planner, pool));
         steps
@@ -96,86 +84,79 @@ fn room(counts: PoolCounts, spec: &PoolSpec) -> u32 {
     spec.max_nodes.saturating_sub(counts.occupancy())
 }
 
-/// Plans up to `limit` launch requests for a pool. Also returns the hold reason, which is empty if
-/// nothing blocks launches.
-fn orders(
-    planner: &PurchasePlanner<'_>,
+/// Plans up to `limit` launch requests for a pool. Also returns the hold reason, if anything blocks
+/// launches.
+fn plan_launches(
+    planner: &LaunchPlanner<'_>,
     pool: &PoolSpec,
     limit: usize,
     open: &mut BTreeMap<(String, String), u32>,
     new_id: &mut impl FnMut() -> String,
-) -> (Vec<Kind>, String) {
+) -> (Vec<Kind>, Option<LaunchHold>) {
     let mut missing = missing(planner.fleet, pool);
     if missing > 0 && planner.fleet.pool(&pool.name).is_some_and(|pool| pool.paused) {
-        return (Vec::new(), PAUSED.to_owned());
+        return (Vec::new(), Some(LaunchHold::Paused));
     }
     // An open breaker still allows launches up to the pool's minimum.
     let to_minimum = pool.min_nodes.saturating_sub(planner.fleet.pool_counts(&pool.name).size());
     if missing > to_minimum && planner.fleet.pool_stopped_by(&pool.name, planner.now).is_some() {
         missing = to_minimum;
         if missing == 0 {
-            return (Vec::new(), STOPPED.to_owned());
+            return (Vec::new(), Some(LaunchHold::BreakerOpen));
         }
     }
-    let mut over_budget = String::new();
+    let mut over_budget = None;
     if missing > 0
         && let Some((replacements, reason)) = budget::hold(planner.fleet, pool, planner.now)
         && replacements < missing
     {
         if replacements == 0 {
-            return (Vec::new(), reason);
+            return (Vec::new(), Some(reason));
         }
-        (missing, over_budget) = (replacements, reason);
+        (missing, over_budget) = (replacements, Some(reason));
     }
     let room = room(planner.fleet.pool_counts(&pool.name), pool);
     let left = planner.fleet.orders_left(pool, planner.now).max(to_minimum);
     let held = match (room < missing, left < missing) {
-        (true, _) => FULL.to_owned(),
-        (false, true) => used_up(&pool.name),
+        (true, _) => Some(LaunchHold::AtMaxNodes),
+        (false, true) => Some(LaunchHold::RelaunchLimit { pool: pool.name.clone() }),
         (false, false) => over_budget,
     };
-    let mut orders = Vec::new();
+    let mut requests = Vec::new();
     let count = (missing.min(room).min(left) as usize).min(limit);
     if count == 0 {
-        return (orders, held);
+        return (requests, held);
     }
     let mut placement = PlacementState::first(planner.fleet, pool, planner.now);
     for _ in 0..count {
-        match planner.order(pool, &new_id(), &mut placement) {
-            Ok(order) => {
-                let open = open.entry((order.pool.clone(), order.provider.clone())).or_default();
-                if planner.is_busy(&order.provider, *open) {
+        match planner.request(pool, &new_id(), &mut placement) {
+            Ok(request) => {
+                let open =
+                    open.entry((request.pool.clone(), request.provider.clone())).or_default();
+                if planner.is_busy(&request.provider, *open) {
                     break;
                 }
                 *open += 1;
-                orders.push(Kind::RequestInstance(order));
+                requests.push(Kind::RequestInstance(request));
             }
-            Err(reason) => return (orders, reason),
+            Err(reason) => return (requests, Some(reason)),
         }
     }
-    (orders, held)
+    (requests, held)
 }
 
 /// Counts the pending launch requests by pool and provider.
-fn open_orders(fleet: &FleetState) -> BTreeMap<(String, String), u32> {
+fn pending_launches(fleet: &FleetState) -> BTreeMap<(String, String), u32> {
     let mut open = BTreeMap::new();
-    for order in fleet.instances_in_state(InstanceState::Provisioning) {
-        *open.entry((order.pool.to_string(), order.provider.to_string())).or_default() += 1;
+    for request in fleet.instances_in_state(InstanceState::Provisioning) {
+        *open.entry((request.pool.to_string(), request.provider.to_string())).or_default() += 1;
     }
     open
 }
 
-/// Returns the hold reason for a pool that has reached its hourly limit of replacement launches.
-fn used_up(pool: &str) -> String {
-    format!(
-        "it has bought as many machines again as it may within an hour (max_repurchases_per_hour); look why they \
-         go, then `navarch pool retry {pool}`"
-    )
-}
-
 /// Returns proposals that clear a pool's launch backoff in each location where an instance has
 /// since become ready.
-fn serving(planner: &PurchasePlanner<'_>, spec: &PoolSpec) -> Vec<Kind> {
+fn serving(planner: &LaunchPlanner<'_>, spec: &PoolSpec) -> Vec<Kind> {
     let failures = planner.fleet.pool(&spec.name).map_or(&[][..], |pool| &pool.launch_failures);
     let retry = |one: &LaunchFailures| {
         let machine = planner.fleet.served_since(&spec.name, one, planner.now)?;
@@ -189,10 +170,10 @@ fn serving(planner: &PurchasePlanner<'_>, spec: &PoolSpec) -> Vec<Kind> {
 }
 
 /// Returns the proposal that sets or clears a pool's hold reason, if the reason has changed.
-fn hold(fleet: &FleetState, pool: &PoolSpec, reason: String) -> Option<Kind> {
-    let reason = truncate_reason(reason);
-    let noted = &fleet.pool(&pool.name)?.held_reason;
-    (**noted != *reason).then(|| Kind::HoldPool(HoldPool { pool: pool.name.clone(), reason }))
+fn hold(fleet: &FleetState, pool: &PoolSpec, reason: Option<LaunchHold>) -> Option<Kind> {
+    let reason = truncate_reason(reason.map(|reason| reason.to_string()).unwrap_or_default());
+    let stored = &fleet.pool(&pool.name)?.held_reason;
+    (**stored != *reason).then(|| Kind::HoldPool(HoldPool { pool: pool.name.clone(), reason }))
 }
 
 /// Truncates a reason to fit a pool record. Otherwise it would never equal the stored reason and

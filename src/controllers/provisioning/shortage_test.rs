@@ -10,7 +10,7 @@ use crate::testing::{TestFleet, pool, pool_provider, spec, words};
 fn steps(world: &TestFleet) -> Vec<Kind> {
     let fleet = world.fleet();
     let now = LogTime::from_ms(world.now_ms());
-    let planner = PurchasePlanner::new(&fleet, &world.providers, now);
+    let planner = LaunchPlanner::new(&fleet, &world.providers, now);
     let mut count = 0;
     plan(&planner, || {
         count += 1;
@@ -137,7 +137,7 @@ async fn truncated_hold_reason_is_recorded_only_once() {
 async fn launch_backoff_doubles_after_each_refusal_and_expires() {
     for kind in [FailureKind::Capacity, FailureKind::Quota, FailureKind::Invalid] {
         let world = TestFleet::new(vec![pool("a", 1, 2)]);
-        let held = r#"hold a "cloud does not sell h100-8x in \"eu\" now""#;
+        let held = r#"hold a "cloud cannot launch h100-8x in \"eu\" now""#;
         for (number, pause) in [30, 60, 120, 240, 480, 960, 1_800, 1_800].into_iter().enumerate() {
             let id = format!("i{number}");
             world.order(&id, "a");
@@ -163,7 +163,7 @@ async fn launch_backoff_doubles_after_each_refusal_and_expires() {
 fn steps_ignoring_pauses(world: &TestFleet) -> Kind {
     let fleet = world.fleet();
     let now = LogTime::from_ms(u64::MAX);
-    let planner = PurchasePlanner::new(&fleet, &world.providers, now);
+    let planner = LaunchPlanner::new(&fleet, &world.providers, now);
     plan(&planner, || "i-0".to_owned()).remove(0)
 }
 
@@ -206,7 +206,7 @@ async fn refused_launch_falls_back_to_next_region_then_provider() {
     assert_eq!(
         planned(&world),
         [
-            r#"hold a "there is no such cloud; cloud does not sell h100-8x in \"eu\" now; cloud does not sell h100-8x in \"us\" now; other does not sell h100-8x in \"eu\" now""#
+            r#"hold a "there is no such cloud; cloud cannot launch h100-8x in \"eu\" now; cloud cannot launch h100-8x in \"us\" now; other cannot launch h100-8x in \"eu\" now""#
         ]
     );
 }

@@ -7,12 +7,11 @@ use navarch_fleet::{
 use navarch_proto::fleet::{
     HoldReplacement, KeepInstance, PoolSpec, RequestInstance, proposal::Kind,
 };
+use navarch_scaling::LaunchHold;
 
 use crate::{
     breaker::{breaker_check::BreakerCheck, failure_ratios::FEW},
-    provisioning::shortage::{
-        PAUSED, PlacementState, PurchasePlanner, above_target, truncate_reason,
-    },
+    provisioning::shortage::{LaunchPlanner, PlacementState, above_target, truncate_reason},
     replacement::{
         candidate::{ReplacementCandidate, assess, retire},
         repairs,
@@ -29,7 +28,7 @@ const HOUR_MS: u64 = 3_600_000;
 
 /// Plans one pass of replacements for all pools, and records why any are on hold.
 pub(crate) struct ReplacementPlanner<'a, 's, N> {
-    pub(crate) planner: &'a PurchasePlanner<'a>,
+    pub(crate) planner: &'a LaunchPlanner<'a>,
     pub(crate) breaker_check: &'a BreakerCheck<'s>,
     pub(crate) now_ms: u64,
     /// Generates instance IDs for launch requests.
@@ -75,7 +74,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
         let fleet = self.planner.fleet;
         if fleet.pool(&spec.name).is_some_and(|pool| pool.paused) {
             // A pause also suspends replacements that are in progress.
-            let held = if cases.is_empty() { String::new() } else { PAUSED.to_owned() };
+            let held =
+                if cases.is_empty() { String::new() } else { LaunchHold::Paused.to_string() };
             return self.hold(spec, held);
         }
         let counts = fleet.pool_counts(&spec.name);
@@ -202,7 +202,8 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
             self.steps.push(repairs::drain(case.node, self.now_ms));
         } else if budget.room > 0 && !self.planner.is_sold_out(spec, placement) {
             let id = (self.new_id)();
-            let order = self.planner.order(spec, &id, placement)?;
+            let order =
+                self.planner.request(spec, &id, placement).map_err(|hold| hold.to_string())?;
             self.steps.push(in_place_of(case, order));
             budget.room -= 1;
         } else {

@@ -13,7 +13,7 @@ use crate::{
     breaker::{breaker_check::BreakerCheck, missing_instances::MissingInstances},
     notify::drain_backoff::DrainBackoff,
     periods::{BUSY_PERIOD, IDLE_PERIOD},
-    provisioning::shortage::{self, PurchasePlanner},
+    provisioning::shortage::{self, LaunchPlanner},
     replacement::{
         candidate::{ReplacementCandidate, assess},
         planner::ReplacementPlanner,
@@ -65,7 +65,7 @@ impl Replacer {
         new_id: impl FnMut() -> String,
     ) -> Vec<Kind> {
         let now = LogTime::from_ms(now_ms);
-        let planner = PurchasePlanner::new(fleet, &self.providers, now);
+        let planner = LaunchPlanner::new(fleet, &self.providers, now);
         let mut cases: BTreeMap<&str, Vec<ReplacementCandidate<'_>>> = BTreeMap::new();
         // All lost and unhealthy nodes are in the inactive index, so a healthy fleet needs no full
         // scan.

@@ -322,7 +322,7 @@ async fn failed_replacement_launch_is_retried_after_backoff() {
         ..FailInstance::default()
     }));
     assert_eq!(planned(&world), [""; 0], "the place is left alone for a while");
-    assert!(held(&world, "a").contains("does not sell"), "{}", held(&world, "a"));
+    assert!(held(&world, "a").contains("cannot launch"), "{}", held(&world, "a"));
     world.advance(40).await;
     assert_eq!(planned(&world), ["order for a1"]);
     assert_eq!(held(&world, "a"), "");

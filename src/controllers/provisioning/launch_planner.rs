@@ -11,6 +11,7 @@ use navarch_provider::{
     labels, observes,
     selection::{Candidate, Strategy, rank},
 };
+use navarch_scaling::LaunchHold;
 
 use crate::{Providers, cloud::offerings::Offering, provisioning::placement_state::PlacementState};
 
@@ -19,12 +20,12 @@ use crate::{Providers, cloud::offerings::Offering, provisioning::placement_state
 const PENDING_LAUNCHES_PER_CALL: usize = 4;
 
 /// Decides where instances can currently be launched.
-pub(crate) struct PurchasePlanner<'a> {
+pub(crate) struct LaunchPlanner<'a> {
     pub(crate) fleet: &'a FleetState,
     pub(crate) providers: &'a Providers,
     pub(crate) now: LogTime,
     /// The repeated provider error for each pool that has unconfirmed launch requests.
-    complaints: BTreeMap<&'a str, &'a str>,
+    launch_errors: BTreeMap<&'a str, &'a LaunchHold>,
 }
 
 /// A candidate location for a pool's next instance.
@@ -35,7 +36,7 @@ struct Placement<'a> {
     /// The instance type as the fleet records it, which includes a marker for spot instances.
     instance_type: String,
     /// The provider's name for the instance type.
-    ordered_type: String,
+    provider_type: String,
 }
 
 impl Placement<'_> {
@@ -58,21 +59,23 @@ impl Placement<'_> {
     }
 }
 
-impl<'a> PurchasePlanner<'a> {
+impl<'a> LaunchPlanner<'a> {
     /// Creates a planner for the given fleet state.
     pub(crate) fn new(fleet: &'a FleetState, providers: &'a Providers, now: LogTime) -> Self {
-        Self { fleet, providers, now, complaints: BTreeMap::new() }
+        Self { fleet, providers, now, launch_errors: BTreeMap::new() }
     }
 
     /// Adds the provider errors of unconfirmed launch requests, for use as hold reasons.
-    pub(crate) fn with_launch_errors(self, complaints: &BTreeMap<&'a str, &'a str>) -> Self {
-        Self { complaints: complaints.clone(), ..self }
+    pub(crate) fn with_launch_errors(
+        self,
+        launch_errors: BTreeMap<&'a str, &'a LaunchHold>,
+    ) -> Self {
+        Self { launch_errors, ..self }
     }
 
-    /// Returns the repeated provider error of the pool's unconfirmed launch requests, or an empty
-    /// string.
-    pub(crate) fn complaint(&self, pool: &str) -> String {
-        self.complaints.get(pool).map(|text| (*text).to_owned()).unwrap_or_default()
+    /// Returns the repeated provider error of the pool's unconfirmed launch requests.
+    pub(crate) fn launch_error(&self, pool: &str) -> Option<LaunchHold> {
+        self.launch_errors.get(pool).copied().cloned()
     }
 
     /// Returns whether `provider` supports restarting machines, as far as is known.
@@ -88,15 +91,15 @@ impl<'a> PurchasePlanner<'a> {
     }
 }
 
-impl PurchasePlanner<'_> {
+impl LaunchPlanner<'_> {
     /// Builds the launch request for one more instance of `pool`, or returns why none is possible
     /// now.
-    pub(crate) fn order(
+    pub(crate) fn request(
         &self,
         pool: &PoolSpec,
         instance_id: &str,
         placement: &mut PlacementState<'_>,
-    ) -> Result<RequestInstance, String> {
+    ) -> Result<RequestInstance, LaunchHold> {
         let location = self.choose(pool, placement)?;
         placement.ordered(&location.provider.name, &location.instance_type, &location.zone);
         if let Some(launch) = location.launch()
@@ -119,7 +122,7 @@ impl PurchasePlanner<'_> {
         };
         let spec = OrderSpec {
             name: instance_id.to_owned(),
-            instance_type: location.ordered_type,
+            instance_type: location.provider_type,
             region: location.region.clone(),
             zone: location.zone.clone(),
             ssh_keys: pool.ssh_keys.clone(),
@@ -154,11 +157,14 @@ impl PurchasePlanner<'_> {
         &self,
         pool: &'p PoolSpec,
         placement: &PlacementState<'_>,
-    ) -> Result<Placement<'p>, String> {
+    ) -> Result<Placement<'p>, LaunchHold> {
         if let Some(fault) = self.providers.ssh().and_then(|ssh| ssh.fault(self.fleet, pool)) {
-            return Err(fault);
+            return Err(LaunchHold::Misconfigured(fault));
         }
-        let strategy: Strategy = pool.strategy.parse().map_err(|error| format!("{error}"))?;
+        let strategy = pool
+            .strategy
+            .parse::<Strategy>()
+            .map_err(|error| LaunchHold::Misconfigured(error.to_string()))?;
         let candidate = |entry| self.candidate(pool, entry);
         let candidates: Vec<Candidate> = pool.providers.iter().map(candidate).collect();
         let mut reasons = Vec::new();
@@ -166,7 +172,7 @@ impl PurchasePlanner<'_> {
             match self.locations(pool, &pool.providers[index], placement) {
                 Ok(locations) => {
                     for location in locations {
-                        match self.held(pool, &location, placement) {
+                        match self.hold(pool, &location, placement) {
                             None => return Ok(location),
                             Some(reason) => reasons.push(reason),
                         }
@@ -175,10 +181,7 @@ impl PurchasePlanner<'_> {
                 Err(reason) => reasons.push(reason),
             }
         }
-        if reasons.is_empty() {
-            return Err("no provider is configured for it".to_owned());
-        }
-        Err(reasons.join("; "))
+        Err(LaunchHold::NoLocation(reasons))
     }
 
     fn candidate(&self, pool: &PoolSpec, entry: &PoolProvider) -> Candidate {
@@ -204,22 +207,21 @@ impl PurchasePlanner<'_> {
     }
 
     /// Returns why launches at a location are on hold, or `None` if they are allowed.
-    fn held(
+    fn hold(
         &self,
         pool: &PoolSpec,
         location: &Placement<'_>,
         placement: &PlacementState<'_>,
-    ) -> Option<String> {
+    ) -> Option<LaunchHold> {
         if let Some(key) = location.backoff_key().filter(|_| self.backs_off(location)) {
-            let words = self.fleet.last_refusal(&key);
-            let words = words.map(|words| format!(": {words}")).unwrap_or_default();
-            return Some(format!("{} does not sell {key} now{words}", key.provider));
+            let error = self.fleet.last_refusal(&key).map(str::to_owned);
+            return Some(LaunchHold::ProviderBackoff { key, error });
         }
         let launch = location.launch()?;
         if placement.tried.contains(&launch) {
-            return Some(format!("one machine is tried first ({launch}): others never served"));
+            return Some(LaunchHold::TrialLaunch(launch));
         }
-        self.fleet.launch_hold(&pool.name, &launch, self.now)
+        self.fleet.launch_hold(&pool.name, &launch, self.now).map(LaunchHold::LaunchBackoff)
     }
 
     fn backs_off(&self, location: &Placement<'_>) -> bool {
@@ -237,33 +239,39 @@ impl PurchasePlanner<'_> {
         pool: &PoolSpec,
         entry: &'p PoolProvider,
         placement: &PlacementState<'_>,
-    ) -> Result<Vec<Placement<'p>>, String> {
+    ) -> Result<Vec<Placement<'p>>, LaunchHold> {
         let Some(spec) = self.fleet.provider_spec(&entry.name) else {
-            return Err(format!("provider {:?} is not configured", entry.name));
+            let error = format!("provider {:?} is not configured", entry.name);
+            return Err(LaunchHold::Misconfigured(error));
         };
-        let provider = self.providers.get(self.fleet, &entry.name)?;
-        let ordered_type = instance_type(pool, entry, spec)?;
+        let provider =
+            self.providers.get(self.fleet, &entry.name).map_err(LaunchHold::Misconfigured)?;
+        let provider_type = instance_type(pool, entry, spec).map_err(LaunchHold::Misconfigured)?;
         if observes(spec) {
             let size = self.fleet.pool_counts(&pool.name).size();
             let missing = self
                 .fleet
                 .pool(&pool.name)
                 .map_or(0, |one| self.fleet.wanted_size(one).saturating_sub(size));
-            return Err(format!("{} is observed: would buy {missing} {ordered_type}", entry.name));
+            return Err(LaunchHold::ObserveMode {
+                provider: entry.name.clone(),
+                count: missing,
+                instance_type: provider_type.to_owned(),
+            });
         }
-        let types = known_types(entry, ordered_type, placement.on_demand(&entry.name));
+        let types = known_types(entry, provider_type, placement.on_demand(&entry.name));
         let regions = regions(pool, entry, spec);
         let zones = regions.iter().filter_map(|region| {
-            let offered = || provider.zones(ordered_type, region);
+            let offered = || provider.zones(provider_type, region);
             Some((region, placement.zone_in(region, pool, spec, offered)?))
         });
         let zones: Vec<_> = zones.collect();
         if zones.is_empty() {
-            let regions = regions.join(", ");
-            let name = &entry.name;
+            let (provider, regions) = (entry.name.clone(), regions.to_vec());
+            let instance_type = provider_type.to_owned();
             return Err(match pool.zones.is_empty() {
-                true => format!("{name} has told of no zone with {ordered_type} in {regions}"),
-                false => format!("none of the pool's zones is in {regions} of {name}"),
+                true => LaunchHold::NoZoneOffered { provider, instance_type, regions },
+                false => LaunchHold::ZonesOutsideRegions { provider, regions },
             });
         }
         let location = |(instance_type, (region, zone)): (&String, &(&String, String))| Placement {
@@ -271,9 +279,38 @@ impl PurchasePlanner<'_> {
             region: (*region).clone(),
             zone: zone.clone(),
             instance_type: instance_type.clone(),
-            ordered_type: ordered_type.to_owned(),
+            provider_type: provider_type.to_owned(),
         };
         let locations = types.iter().flat_map(|one| zones.iter().map(move |zone| (one, zone)));
         Ok(locations.map(location).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use navarch_provider::ProviderError;
+    use navarch_scaling::hold_label;
+
+    use super::*;
+
+    #[test]
+    fn hold_that_quotes_a_provider_error_has_the_label_of_that_error() {
+        let text = || "x".to_owned();
+        let retry_after = Duration::from_secs(5);
+        for (error, expected) in [
+            (ProviderError::Capacity(text()), "capacity"),
+            (ProviderError::Quota(text()), "quota"),
+            (ProviderError::Unauthorized(text()), "unauthorized"),
+            (ProviderError::Invalid(text()), "other"),
+            (ProviderError::RateLimited { message: text(), retry_after }, "other"),
+            (ProviderError::Unreachable(text()), "other"),
+            (ProviderError::Unanswered(text()), "other"),
+            (ProviderError::Ambiguous(text()), "other"),
+        ] {
+            let hold = LaunchHold::Unconfirmed { provider: text(), error: error.to_string() };
+            assert_eq!(hold_label(&hold.to_string()), expected, "{hold}");
+        }
     }
 }

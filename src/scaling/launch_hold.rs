@@ -1,0 +1,161 @@
+//! The reasons for holding a pool's launches, their text, and their metric label.
+//!
+//! The fleet state stores only the text, so the label has to be derived from it. Change the wording
+//! and [`hold_label`] together.
+
+use std::fmt;
+
+use navarch_fleet::{BackoffKey, LaunchPlace};
+
+/// The start of the text of [`LaunchHold::CostBudgetSpent`].
+const COST_BUDGET: &str = "the monthly cost budget";
+
+/// Why a pool cannot launch the instances that it needs.
+#[derive(Clone, Debug)]
+pub enum LaunchHold {
+    /// An operator paused the pool.
+    Paused,
+    /// A breaker is open, and the pool already has its minimum size.
+    BreakerOpen,
+    /// The pool's instances, including terminating ones, have reached `max_nodes`.
+    AtMaxNodes,
+    /// The pool has reached its hourly limit of replacement launches.
+    RelaunchLimit {
+        /// The pool's name.
+        pool: String,
+    },
+    /// The pool has spent its cost budget for this month.
+    CostBudgetSpent {
+        /// The pool's name.
+        pool: String,
+        /// The monthly cost budget, in US dollars.
+        dollars: f64,
+    },
+    /// New machines need a join credential, but the leader has no shared join key.
+    NoJoinKey,
+    /// The pool or a provider is configured incorrectly. Contains the error message.
+    Misconfigured(String),
+    /// None of the pool's locations is usable. Contains the reason for each location, and is empty
+    /// if the pool has no provider.
+    NoLocation(Vec<LaunchHold>),
+    /// A provider rejected a recent launch request, so launches of this type are backing off.
+    ProviderBackoff {
+        /// The provider, region and instance type.
+        key: BackoffKey,
+        /// The provider's last error, if it is still recorded.
+        error: Option<String>,
+    },
+    /// Instances at a location never became ready. Contains the fleet's description of the backoff.
+    LaunchBackoff(String),
+    /// Instances at a location never became ready, and this pass already launches one as a trial.
+    TrialLaunch(LaunchPlace),
+    /// A provider is in observe mode.
+    ObserveMode {
+        /// The provider's name.
+        provider: String,
+        /// The number of instances that would be launched.
+        count: u32,
+        /// The provider's name for the instance type.
+        instance_type: String,
+    },
+    /// A provider needs a zone, but has not listed one that offers the instance type.
+    NoZoneOffered {
+        /// The provider's name.
+        provider: String,
+        /// The provider's name for the instance type.
+        instance_type: String,
+        /// The regions that were searched.
+        regions: Vec<String>,
+    },
+    /// None of the pool's zones is in one of a provider's regions.
+    ZonesOutsideRegions {
+        /// The provider's name.
+        provider: String,
+        /// The regions that were searched.
+        regions: Vec<String>,
+    },
+    /// A launch request is still unconfirmed after several attempts.
+    Unconfirmed {
+        /// The provider's name.
+        provider: String,
+        /// The provider's last error.
+        error: String,
+    },
+}
+
+impl fmt::Display for LaunchHold {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Paused => out.write_str("an operator paused the pool"),
+            Self::BreakerOpen => out.write_str(
+                "a breaker is open: until it closes, the pool is refilled only up to min_nodes",
+            ),
+            Self::AtMaxNodes => out.write_str(
+                "max_nodes is reached, counting instances whose termination is not confirmed yet",
+            ),
+            Self::RelaunchLimit { pool } => write!(
+                out,
+                "the hourly limit of replacement launches (max_repurchases_per_hour) is reached; \
+                 check why instances are being lost, then run `navarch pool retry {pool}`"
+            ),
+            Self::CostBudgetSpent { pool, dollars } => write!(
+                out,
+                "{COST_BUDGET} of ${dollars:.0} is spent: until next month, only lost machines are \
+                 replaced; raise pools.{pool}.budget.dollars_a_month to continue"
+            ),
+            Self::NoJoinKey => out.write_str(
+                "new machines need a join credential, but the leader has no cluster.join_key; \
+                 create the file with `navarch tls init` and use the same file on all replicas (or \
+                 set user_data: none, and let the image start the agent)",
+            ),
+            Self::Misconfigured(text) | Self::LaunchBackoff(text) => out.write_str(text),
+            Self::NoLocation(holds) if holds.is_empty() => {
+                out.write_str("the pool has no provider configured")
+            }
+            Self::NoLocation(holds) => {
+                out.write_str(&holds.iter().map(Self::to_string).collect::<Vec<_>>().join("; "))
+            }
+            Self::ProviderBackoff { key, error } => {
+                write!(out, "{} cannot launch {key} now", key.provider)?;
+                error.iter().try_for_each(|error| write!(out, ": {error}"))
+            }
+            Self::TrialLaunch(location) => {
+                write!(out, "trying one instance first ({location}): others never became ready")
+            }
+            Self::ObserveMode { provider, count, instance_type } => {
+                write!(out, "{provider} is in observe mode: would launch {count} {instance_type}")
+            }
+            Self::NoZoneOffered { provider, instance_type, regions } => {
+                let regions = regions.join(", ");
+                write!(out, "{provider} has listed no zone with {instance_type} in {regions}")
+            }
+            Self::ZonesOutsideRegions { provider, regions } => {
+                write!(out, "none of the pool's zones is in {} of {provider}", regions.join(", "))
+            }
+            Self::Unconfirmed { provider, error } => {
+                write!(out, "{provider} has not confirmed a launch request: {error}")
+            }
+        }
+    }
+}
+
+/// Returns the `kind` metric label for a stored hold reason, which any release may have written.
+pub fn hold_label(reason: &str) -> &'static str {
+    // The first three phrases are the prefixes of `ProviderError` messages, which a hold quotes.
+    if reason.contains("no capacity") {
+        "capacity"
+    } else if reason.contains("quota exceeded") {
+        "quota"
+    } else if reason.contains("refused:") {
+        "unauthorized"
+    } else if reason.starts_with(COST_BUDGET) || reason.contains("its budget") {
+        // "its budget" is the wording of release 0.2.0.
+        "budget"
+    } else {
+        "other"
+    }
+}
+
+#[cfg(test)]
+#[path = "launch_hold_test.rs"]
+mod tests;

@@ -1,0 +1,70 @@
+use navarch_fleet::ProviderName;
+
+use super::*;
+
+fn backoff(error: Option<&str>) -> LaunchHold {
+    let provider = ProviderName::new("cloud").unwrap();
+    let key = BackoffKey { provider, region: "eu".into(), instance_type: "h100-8x".into() };
+    LaunchHold::ProviderBackoff { key, error: error.map(str::to_owned) }
+}
+
+fn label(hold: &LaunchHold) -> &'static str {
+    hold_label(&hold.to_string())
+}
+
+#[test]
+fn only_cost_budget_hold_has_a_label_of_its_own() {
+    let name = || "a".to_owned();
+    let spent = LaunchHold::CostBudgetSpent { pool: name(), dollars: 10.0 };
+    assert_eq!(label(&spent), "budget");
+    let location = LaunchPlace {
+        provider: ProviderName::new("cloud").unwrap(),
+        region: "eu".into(),
+        zone: "eu-1".into(),
+        instance_type: "h100-8x".into(),
+    };
+    let others = [
+        LaunchHold::Paused,
+        LaunchHold::BreakerOpen,
+        LaunchHold::AtMaxNodes,
+        LaunchHold::RelaunchLimit { pool: name() },
+        LaunchHold::NoJoinKey,
+        LaunchHold::Misconfigured(name()),
+        LaunchHold::NoLocation(Vec::new()),
+        backoff(None),
+        LaunchHold::LaunchBackoff(name()),
+        LaunchHold::TrialLaunch(location),
+        LaunchHold::ObserveMode { provider: name(), count: 1, instance_type: name() },
+        LaunchHold::NoZoneOffered {
+            provider: name(),
+            instance_type: name(),
+            regions: vec![name()],
+        },
+        LaunchHold::ZonesOutsideRegions { provider: name(), regions: vec![name()] },
+        LaunchHold::Unconfirmed { provider: name(), error: name() },
+    ];
+    for hold in others {
+        assert_eq!(label(&hold), "other", "{hold}");
+    }
+}
+
+#[test]
+fn hold_for_several_locations_prefers_capacity_then_quota() {
+    let mut holds = Vec::new();
+    for (error, expected) in [
+        ("refused: x", "unauthorized"),
+        ("quota exceeded: x", "quota"),
+        ("no capacity: x", "capacity"),
+    ] {
+        holds.push(backoff(Some(error)));
+        assert_eq!(label(&LaunchHold::NoLocation(holds.clone())), expected);
+    }
+}
+
+#[test]
+fn texts_stored_by_earlier_releases_keep_their_labels() {
+    for line in include_str!("launch_hold_released.txt").lines() {
+        let (expected, text) = line.split_once(' ').unwrap();
+        assert_eq!(hold_label(text), expected, "{text}");
+    }
+}
