@@ -1,8 +1,8 @@
 use std::fmt::Write as _;
 
+use maud::{Markup, html};
 use navarch_config::format_millis;
 
-use super::escape::Escaped;
 use crate::run::ExecutedStep;
 
 /// Chart size, in SVG user units.
@@ -37,44 +37,39 @@ pub(super) struct Curve<'a> {
 
 impl Chart<'_> {
     /// Renders the chart as HTML, with a title and a legend.
-    pub(super) fn render(&self) -> String {
+    pub(super) fn render(&self) -> Markup {
         let values = self.lines.iter().flat_map(|line| &line.points);
         let top = values.filter_map(|(_, value)| *value).fold(self.at_least, f64::max) * 1.05;
         let scale = Scale { end_ms: self.end_ms.max(1), top };
-        let mut svg = String::new();
-        // Writing to a string cannot fail.
-        let _ = write!(
-            svg,
-            "<figure><figcaption>{}{}</figcaption><svg viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\">",
-            Escaped(self.title),
-            self.legend()
-        );
-        scale.axes(&mut svg);
-        for mark in self.marks {
-            let (x, bottom) = (scale.x(mark.at_ms), HEIGHT - BOTTOM);
-            let _ = write!(
-                svg,
-                "<line class=\"mark\" x1=\"{x:.1}\" x2=\"{x:.1}\" y1=\"{TOP}\" y2=\"{bottom}\"><title>{}: {}</title></line>",
-                format_millis(mark.at_ms),
-                Escaped(&mark.step)
-            );
+        let lines = || self.lines.iter().zip(COLORS.iter().cycle());
+        html! {
+            figure {
+                figcaption {
+                    (self.title)
+                    @for (line, color) in lines() {
+                        " " span style={ "color:" (color) } { "\u{25a0} " (line.name) }
+                    }
+                }
+                svg viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } role="img" {
+                    (scale.axes())
+                    @for mark in self.marks {
+                        @let x = coordinate(scale.x(mark.at_ms));
+                        line class="mark" x1=(x) x2=(x) y1=(TOP) y2=(HEIGHT - BOTTOM) {
+                            title { (format_millis(mark.at_ms)) ": " (mark.step) }
+                        }
+                    }
+                    @for (line, color) in lines() {
+                        path class="line" stroke=(color) d=(scale.path(&line.points)) {}
+                    }
+                }
+            }
         }
-        for (line, color) in self.lines.iter().zip(COLORS.iter().cycle()) {
-            let path = scale.path(&line.points);
-            let _ = write!(svg, "<path class=\"line\" stroke=\"{color}\" d=\"{path}\"/>");
-        }
-        svg.push_str("</svg></figure>");
-        svg
     }
+}
 
-    fn legend(&self) -> String {
-        let entries = self.lines.iter().zip(COLORS.iter().cycle());
-        entries.fold(String::new(), |mut legend, (line, color)| {
-            let name = Escaped(line.name);
-            let _ = write!(legend, " <span style=\"color:{color}\">\u{25a0} {name}</span>");
-            legend
-        })
-    }
+/// Formats an SVG coordinate with one decimal place.
+fn coordinate(value: f64) -> String {
+    format!("{value:.1}")
 }
 
 struct Scale {
@@ -92,29 +87,23 @@ impl Scale {
         HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * (value / self.top)
     }
 
-    fn axes(&self, svg: &mut String) {
-        for part in 0..=4_u32 {
-            let value = self.top * f64::from(part) / 4.0;
-            let (y, right) = (self.y(value), WIDTH - RIGHT);
-            let digits = usize::from(self.top < 20.0);
-            let _ = write!(
-                svg,
-                "<line class=\"grid\" x1=\"{LEFT}\" x2=\"{right}\" y1=\"{y:.1}\" y2=\"{y:.1}\"/>\
-                 <text x=\"{}\" y=\"{:.1}\" text-anchor=\"end\">{value:.digits$}</text>",
-                LEFT - 6.0,
-                y + 4.0
-            );
-        }
-        for part in 0..=6_u64 {
-            // Axis labels are rounded down to whole seconds for readability.
-            let at_ms = self.end_ms * part / 6 / 1_000 * 1_000;
-            let _ = write!(
-                svg,
-                "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\">{}</text>",
-                self.x(at_ms).min(WIDTH - RIGHT - 14.0),
-                HEIGHT - 6.0,
-                format_millis(at_ms)
-            );
+    fn axes(&self) -> Markup {
+        let digits = usize::from(self.top < 20.0);
+        html! {
+            @for part in 0..=4_u32 {
+                @let value = self.top * f64::from(part) / 4.0;
+                @let y = coordinate(self.y(value));
+                line class="grid" x1=(LEFT) x2=(WIDTH - RIGHT) y1=(y) y2=(y) {}
+                text x=(LEFT - 6.0) y=(coordinate(self.y(value) + 4.0)) text-anchor="end" {
+                    (format!("{value:.digits$}"))
+                }
+            }
+            @for part in 0..=6_u64 {
+                // Axis labels are rounded down to whole seconds for readability.
+                @let at_ms = self.end_ms * part / 6 / 1_000 * 1_000;
+                @let x = coordinate(self.x(at_ms).min(WIDTH - RIGHT - 14.0));
+                text x=(x) y=(HEIGHT - 6.0) text-anchor="middle" { (format_millis(at_ms)) }
+            }
         }
     }
 

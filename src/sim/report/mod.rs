@@ -4,10 +4,8 @@
 //! |---|---|
 //! | `page` | the self-contained HTML report, without scripts |
 //! | `chart` | time series charts as SVG |
-//! | `escape` | HTML escaping |
 
 mod chart;
-mod escape;
 mod page;
 
 use std::{

@@ -1,11 +1,9 @@
-use std::{collections::BTreeSet, fmt::Write as _};
+use std::collections::BTreeSet;
 
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 use navarch_config::format_millis;
 
-use super::{
-    chart::{Chart, Curve},
-    escape::Escaped,
-};
+use super::chart::{Chart, Curve};
 use crate::{
     run::{FullRun, PoolSample, Run},
     training::losses::Cause,
@@ -25,74 +23,72 @@ code{font-size:12px;word-break:break-all}";
 /// Renders the HTML report of a run.
 pub(super) fn render(full: &FullRun) -> String {
     let run = &full.run;
-    let mut page = String::new();
-    let title = Escaped(&run.scenario);
-    // Writing to a string cannot fail.
-    let _ = write!(
-        page,
-        "<!doctype html><html lang=\"en\"><head><meta charset=\"utf-8\">\
-         <meta name=\"viewport\" content=\"width=device-width\">\
-         <title>{title}</title><style>{STYLE}</style></head><body><h1>{title}</h1><p>{}</p>",
-        Escaped(&run.description)
-    );
-    summary(run, &mut page);
-    assertions(run, &mut page);
-    page.push_str("<h2>Fleet over time</h2>");
-    if !full.lost.is_empty() {
-        page.push_str(&gpu_hours_lost(full));
-    }
-    charts(run, &mut page);
-    timeline(run, &mut page);
-    journal(run, &mut page);
-    page.push_str("</body></html>\n");
-    page
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width";
+                title { (run.scenario) }
+                style { (PreEscaped(STYLE)) }
+            }
+            body {
+                h1 { (run.scenario) }
+                p { (run.description) }
+                (summary(run))
+                (assertions(run))
+                h2 { "Fleet over time" }
+                @if !full.lost.is_empty() { (gpu_hours_lost(full)) }
+                (charts(run))
+                (timeline(run))
+                (event_log(run))
+            }
+        }
+        "\n"
+    };
+    page.into_string()
 }
 
-fn summary(run: &Run, page: &mut String) {
-    let failed = run.assertions.iter().filter(|one| !one.passed).count();
+fn summary(run: &Run) -> Markup {
+    let passed = run.assertions.iter().filter(|one| one.passed).count();
     let (class, word) = if run.passed { ("pass", "passed") } else { ("fail", "failed") };
-    let _ = write!(
-        page,
-        "<p><span class=\"{class}\">{word}</span>: {} of {} assertions held. {} mode, seed {}, \
-         {} long; {} machines launched for {:.2} dollars; {} events.",
-        run.assertions.len() - failed,
-        run.assertions.len(),
-        run.mode,
-        run.seed,
-        format_millis(run.duration_ms),
-        run.machines_bought,
-        run.dollars_spent,
-        run.events
-    );
-    if let Some(hash) = &run.journal_hash {
-        let _ = write!(page, " Event log hash <code>{hash}</code>");
+    html! {
+        p {
+            span class=(class) { (word) }
+            ": " (passed) " of " (run.assertions.len()) " assertions held. "
+            (run.mode) " mode, seed " (run.seed) ", " (format_millis(run.duration_ms)) " long; "
+            (run.machines_bought) " machines launched for "
+            (format!("{:.2}", run.dollars_spent)) " dollars; " (run.events) " events."
+            @if let Some(hash) = &run.journal_hash { " Event log hash " code { (hash) } }
+        }
     }
-    page.push_str("</p>");
 }
 
-fn assertions(run: &Run, page: &mut String) {
-    page.push_str(
-        "<h2>Assertions</h2><table><tr><th>Result<th>Assertion<th>Condition<th>When<th>Evidence</tr>",
-    );
-    for one in &run.assertions {
-        let (class, word) = if one.passed { ("pass", "pass") } else { ("fail", "FAIL") };
-        let _ = write!(
-            page,
-            "<tr><td class=\"{class}\">{word}<td>{}<td>{}<td>{}<td>{}</tr>",
-            Escaped(&one.name),
-            Escaped(&one.claim),
-            Escaped(&one.when),
-            Escaped(&one.evidence)
-        );
-    }
-    page.push_str("</table>");
+fn header(columns: &[&str]) -> Markup {
+    html! { tr { @for column in columns { th { (column) } } } }
 }
 
-fn charts(run: &Run, page: &mut String) {
+fn assertions(run: &Run) -> Markup {
+    html! {
+        h2 { "Assertions" }
+        table {
+            (header(&["Result", "Assertion", "Condition", "When", "Evidence"]))
+            @for one in &run.assertions {
+                tr {
+                    @if one.passed { td.pass { "pass" } } @else { td.fail { "FAIL" } }
+                    td { (one.name) } td { (one.claim) } td { (one.when) } td { (one.evidence) }
+                }
+            }
+        }
+    }
+}
+
+fn charts(run: &Run) -> Markup {
     let pools: BTreeSet<_> = run.samples.iter().flat_map(|sample| sample.pools.keys()).collect();
     let chart = |title: &str, at_least, lines| {
         Chart { title, lines, end_ms: run.duration_ms, at_least, marks: &run.timeline }.render()
     };
+    let mut charts = Vec::new();
     for pool in &pools {
         let line = |name, value: fn(&PoolSample) -> u32| {
             curve(run, name, |sample| Some(f64::from(value(sample.pools.get(*pool)?))))
@@ -102,19 +98,20 @@ fn charts(run: &Run, page: &mut String) {
             line("size", |one| one.size),
             line("healthy", |one| one.healthy),
         ];
-        page.push_str(&chart(&format!("Pool {pool}"), 1.0, lines));
+        charts.push(chart(&format!("Pool {pool}"), 1.0, lines));
     }
     let lines = pools.iter().map(|pool| {
         curve(run, pool, |sample| sample.pools.get(*pool).and_then(|one| one.utilization))
     });
-    page.push_str(&chart("GPU utilization, percent", 100.0, lines.collect()));
+    charts.push(chart("GPU utilization, percent", 100.0, lines.collect()));
     let launched = curve(run, "launched so far", |sample| Some(f64::from(sample.machines_bought)));
-    page.push_str(&chart("Machines launched", 1.0, vec![launched]));
+    charts.push(chart("Machines launched", 1.0, vec![launched]));
     let spent = curve(run, "spent so far", |sample| Some(sample.dollars_spent));
-    page.push_str(&chart("Dollars", 1.0, vec![spent]));
+    charts.push(chart("Dollars", 1.0, vec![spent]));
+    html! { @for chart in charts { (chart) } }
 }
 
-fn gpu_hours_lost(FullRun { run, lost, .. }: &FullRun) -> String {
+fn gpu_hours_lost(FullRun { run, lost, .. }: &FullRun) -> Markup {
     let lines = Cause::ALL.map(|cause| {
         let points = run
             .samples
@@ -142,35 +139,34 @@ fn curve<'a>(
     Curve { name, points: points.collect() }
 }
 
-fn timeline(run: &Run, page: &mut String) {
-    page.push_str("<h2>Timeline</h2><table><tr><th>At<th>Step<th>Result</tr>");
-    for done in &run.timeline {
-        let (at, step, result) =
-            (format_millis(done.at_ms), Escaped(&done.step), Escaped(&done.result));
-        let _ = write!(page, "<tr><td>{at}<td>{step}<td>{result}</tr>");
+fn timeline(run: &Run) -> Markup {
+    html! {
+        h2 { "Timeline" }
+        table {
+            (header(&["At", "Step", "Result"]))
+            @for step in &run.timeline {
+                tr { td { (format_millis(step.at_ms)) } td { (step.step) } td { (step.result) } }
+            }
+        }
     }
-    page.push_str("</table>");
 }
 
-fn journal(run: &Run, page: &mut String) {
-    let _ = write!(
-        page,
-        "<h2>Event log</h2><p>Routine events of each machine are not shown. {} more events from \
-         the middle of the run are \
-         omitted.</p><table><tr><th>Time<th>Event<th>Subject<th>Actor<th>Reason and changes</tr>",
-        run.journal_left_out
-    );
-    for line in &run.journal {
-        let time = jiff::Timestamp::from_millisecond(line.time_ms).unwrap_or_default();
-        let _ = write!(
-            page,
-            "<tr><td>{}<td>{}<td>{}<td>{}<td>{}</tr>",
-            time.strftime("%d %H:%M:%S"),
-            Escaped(&line.kind),
-            Escaped(&line.subject),
-            Escaped(&line.actor),
-            Escaped(&line.text)
-        );
+fn event_log(run: &Run) -> Markup {
+    html! {
+        h2 { "Event log" }
+        p {
+            "Routine events of each machine are not shown. " (run.journal_left_out)
+            " more events from the middle of the run are omitted."
+        }
+        table {
+            (header(&["Time", "Event", "Subject", "Actor", "Reason and changes"]))
+            @for line in &run.journal {
+                @let time = jiff::Timestamp::from_millisecond(line.time_ms).unwrap_or_default();
+                tr {
+                    td { (time.strftime("%d %H:%M:%S")) }
+                    td { (line.kind) } td { (line.subject) } td { (line.actor) } td { (line.text) }
+                }
+            }
+        }
     }
-    page.push_str("</table>");
 }
