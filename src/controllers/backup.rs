@@ -26,12 +26,15 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 /// The dependencies of the backup controller.
 #[derive(Clone)]
 pub struct BackupParts {
+    /// The backup schedule, destination and retention.
     pub config: BackupConfig,
     /// This replica's name and cluster, as used in file names.
     pub owner: Owner,
+    /// Produces the snapshots to back up.
     pub source: Arc<dyn SnapshotSource>,
     /// Spawns the threads that write backup files.
     pub spawner: Arc<dyn Spawner>,
+    /// The results of recent backups, shared with the API.
     pub outcomes: Arc<Outcomes>,
 }
 
@@ -95,6 +98,7 @@ impl Situation {
 }
 
 impl Backups {
+    /// Creates the controller for a new leader session.
     pub fn new(parts: BackupParts) -> Self {
         parts.outcomes.open_session();
         let directory = BackupDirectory::new(&parts.config);

@@ -7,12 +7,17 @@ use super::{NotifyError, headers::fill_in};
 /// The content of one alert notification.
 #[derive(Clone, Debug, Default)]
 pub struct AlertMessage {
+    /// The key that identifies the alert across its notifications.
     pub key: String,
+    /// Whether the alert was resolved rather than started firing.
     pub is_resolved: bool,
+    /// The object that the alert is about, such as a pool or node.
     pub subject: String,
+    /// The description of the alert for operators.
     pub text: String,
     /// The time at which the alert started, in RFC 3339 format.
     pub since: String,
+    /// The cluster that raised the alert.
     pub cluster: String,
 }
 

@@ -79,11 +79,13 @@ pub struct Run {
 /// 0.1.0 that constructs it.
 #[derive(Clone, Debug, Serialize)]
 pub struct FullRun {
+    /// The results that release 0.1.0 already reported.
     #[serde(flatten)]
     pub run: Run,
     /// Total cost in dollars according to the group's accounting, as shown by `navarch cost`.
     /// `None` in live mode.
     pub(crate) dollars_accounted: Option<f64>,
+    /// The cost of failures to training jobs, or `None` if the scenario has no jobs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Losses>,
     /// Cumulative GPU-hours lost at each sample. Empty if the scenario has no jobs.

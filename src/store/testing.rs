@@ -17,17 +17,28 @@ pub const START_MS: u64 = 1_700_000_000_000;
 
 /// A local group of replicas 1 and 2 that share one fleet state.
 pub struct TestGroup {
+    /// The handle that advances the fake time.
     pub time: Arc<FakeClock>,
+    /// A clock that reads the fake time.
     pub clock: Clock,
+    /// The underlying group, for elections and fault injection.
     pub group: LocalGroup,
     views: watch::Receiver<View>,
 }
 
+impl Default for TestGroup {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl TestGroup {
+    /// Creates a group whose clock starts at [`START_MS`].
     pub fn new() -> Self {
         Self::on(FakeClock::new(START_MS))
     }
 
+    /// Creates a group that runs on the given fake clock.
     pub fn on(time: Arc<FakeClock>) -> Self {
         let clock = Clock::fake(Arc::clone(&time));
         let (machine, views) = FleetMachine::new();
@@ -56,6 +67,7 @@ impl TestGroup {
         (store, session)
     }
 
+    /// Advances the fake clock.
     pub async fn advance(&self, seconds: u64) {
         self.time.advance(Duration::from_secs(seconds)).await;
     }

@@ -1,4 +1,4 @@
-use std::{cell::OnceCell, sync::Arc};
+use std::cell::OnceCell;
 
 use navarch_fleet::{BreakerKey, FleetState, Instance, LogTime, Node};
 use navarch_store::liveness::Liveness;

@@ -40,7 +40,9 @@ pub struct Providers {
 /// The group address and credentials that are passed to the agents of new machines.
 #[derive(Clone, Default)]
 pub struct AgentDelivery {
+    /// The addresses at which agents reach the group, if known.
     pub group: Option<GroupAddress>,
+    /// The key from which join credentials are derived, if there is one.
     pub join_key: Option<JoinKey>,
     /// Whether this replica generated the join key itself, so that no other replica has it.
     pub key_is_local: bool,

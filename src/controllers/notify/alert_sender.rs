@@ -27,6 +27,7 @@ pub struct AlertSender {
 }
 
 impl AlertSender {
+    /// Creates the controller. `cluster` identifies this cluster in each notification.
     pub fn new(build: BuildWebhook, cluster: String) -> Self {
         Self { build, cluster, built: None, failing: false, tried: BTreeSet::new() }
     }

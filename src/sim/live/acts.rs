@@ -22,8 +22,7 @@ impl LiveScene<'_> {
     pub(super) async fn act(&mut self, step: &Step) -> Result<String, String> {
         match step {
             Step::Load(load) => {
-                let now_ms = self.clock.wall_ms();
-                self.clouds.loads.begin(&load.pool, (load.to, load.over_ms), now_ms);
+                self.clouds.loads.begin(&load.pool, (load.to, load.over_ms), self.clock.wall_ms());
                 Ok(String::new())
             }
             Step::Queue(queue) => {

@@ -9,7 +9,9 @@ pub enum Cause {
     Detection,
     /// The failure is detected, but no repair or replacement has started.
     Decision,
+    /// The machine is being repaired, or its replacement is being launched.
     PurchaseOrRepair,
+    /// The machine is booting.
     Boot,
     /// The job has all its machines again and is loading its checkpoint.
     Restart,
@@ -67,6 +69,7 @@ impl Serialize for GpuHoursLost {
 pub struct Losses {
     /// Number of failures that hit a job.
     pub failures: u32,
+    /// GPU-hours lost, by cause.
     pub gpu_hours_lost: GpuHoursLost,
     /// Total GPU-hours allocated to the jobs since they started.
     pub gpu_hours_of_jobs: f64,
