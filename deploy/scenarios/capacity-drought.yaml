@@ -56,7 +56,7 @@ assertions:
     at: 12m
     within: 8m
     pool: {name: training, size: 6, healthy: 6}
-  - name: the first one sells again
+  - name: the first one has capacity again
     pool: {name: training, size: 10, healthy: 10}
   - name: and its machines are preferred again
     instances: {provider: first, count: {min: 5}}

@@ -11,7 +11,7 @@ config:
 timeline:
   - {at: 20m, fail: {pool: rack, percent: 100, how: xid, xid: 95}}
 assertions:
-  - name: nobody is touched
+  - name: no node is replaced
     at: 1h50m
     pool: {name: rack, size: 16}
   - machines_bought: 16

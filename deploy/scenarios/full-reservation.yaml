@@ -18,7 +18,7 @@ assertions:
     at: 0s
     within: 5m
     pool: {name: training, size: 6, healthy: 6}
-  - name: the dead machine's place is bought again
+  - name: the dead machine is replaced in the same slot
     at: 25m
     within: 15m
     pool: {name: training, size: 6, healthy: 6}

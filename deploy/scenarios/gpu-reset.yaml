@@ -22,7 +22,7 @@ assertions:
   - name: and the node is back
     at: 25m
     pool: {name: training, size: 4, healthy: 4}
-  - name: after a reset and a restart no machine was bought
+  - name: after a reset and a restart no machine was launched
     at: 1h20m
     machines_bought: 5
   - name: the third fault costs the machine

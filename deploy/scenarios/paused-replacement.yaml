@@ -24,7 +24,7 @@ assertions:
     at: 30m
     throughout: 45m
     instances: {provider: cloud, pool: training, count: 9}
-  - name: afterwards it is given back
+  - name: afterwards it is terminated
     at: 1h20m
     within: 30m
     pool: {name: training, size: 8, healthy: 8}

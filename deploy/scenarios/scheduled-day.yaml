@@ -45,7 +45,7 @@ assertions:
     at: 9h
     within: 2h30m
     pool: {name: office, target: {min: 8, max: 12}, healthy: {min: 8}}
-  - name: in the evening the machines are given back
+  - name: in the evening the machines are terminated
     at: 18h
     within: 4h
     pool: {name: office, target: {max: 2}, size: {max: 2}}

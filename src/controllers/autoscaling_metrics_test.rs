@@ -92,12 +92,12 @@ fn query_metrics(
     let pool = fleet.pool_spec("a").unwrap();
     let needs = Needs { utilization: true, history: true, ..Needs::default() };
     let question = MetricsQuery { fleet, pool, needs, now_ms };
-    let figures = heartbeats.figures(question).now_or_never().unwrap();
-    let utilization = match figures.utilization {
+    let values = heartbeats.figures(question).now_or_never().unwrap();
+    let utilization = match values.utilization {
         navarch_scaling::metrics_source::MetricValue::Known(reading) => Some(reading.value),
         _ => None,
     };
-    (utilization, figures.history)
+    (utilization, values.history)
 }
 
 fn percents(samples: &[Sample]) -> Vec<f64> {

@@ -142,7 +142,7 @@ impl Backups {
         let (directory, owner) = (self.directory.clone(), self.parts.owner.clone());
         let scan_directory = move || directory.newest_ms(&owner, now_ms);
         // A read error is ignored here, because the following backup attempt reports it.
-        if let Ok(scanned) = self.parts.spawner.on_thread("backup-look", scan_directory)
+        if let Ok(scanned) = self.parts.spawner.on_thread("backup-scan", scan_directory)
             && let Ok(Ok(newest)) = clock.timeout(SCAN_TIMEOUT, scanned).await
         {
             self.found_ms = Some(newest);

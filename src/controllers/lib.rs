@@ -100,7 +100,7 @@ pub struct ControllerParts {
 /// Creates all controllers for a new leader session.
 pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
     let ControllerParts { liveness, providers, metrics, autoscalers, notifiers, observers } = parts;
-    let (busy_keys, unresolved_orders, missing_instances) =
+    let (busy_keys, unresolved_launches, missing_instances) =
         (BusyKeys::default(), UnresolvedLaunches::default(), MissingInstances::default());
     let (set_ups, schedulers) = (SetUps::default(), Schedulers::default());
     let bootstrapper = providers.ssh().map(|ssh| -> Box<dyn Controller> {
@@ -114,7 +114,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         ),
         Box::new(
             provisioning::provisioner::Provisioner::new(Arc::clone(providers))
-                .with_unresolved_launches(unresolved_orders.clone()),
+                .with_unresolved_launches(unresolved_launches.clone()),
         ),
         Box::new(scaling::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
         Box::new(
@@ -138,7 +138,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(replacement::restarter::Restarter::new(Arc::clone(providers))),
         Box::new(
             cleanup::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
-                .with_unresolved_launches(unresolved_orders)
+                .with_unresolved_launches(unresolved_launches)
                 .with_missing_instances(missing_instances)
                 .with_schedulers(schedulers.clone()),
         ),

@@ -154,7 +154,7 @@ impl FaultPlan {
         let mut hit = InjectedFault::default();
         for (index, fault) in (0_u64..).zip(&self.faults) {
             let applies = fault.kind.applies_to(operation);
-            if !applies || chance(self.seed, request, index) >= fault.rate {
+            if !applies || random_fraction(self.seed, request, index) >= fault.rate {
                 continue;
             }
             let delay = Duration::from_millis(fault.delay_ms);
@@ -171,7 +171,7 @@ impl FaultPlan {
 /// Returns a pseudorandom number in `0..1` that depends only on the arguments and is stable across
 /// versions.
 #[allow(clippy::cast_precision_loss, reason = "53 bits fit a double without loss")]
-fn chance(seed: u64, request: u64, index: u64) -> f64 {
+fn random_fraction(seed: u64, request: u64, index: u64) -> f64 {
     let mut hasher = blake3::Hasher::new();
     for part in [seed, request, index] {
         hasher.update(&part.to_le_bytes());

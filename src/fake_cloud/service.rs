@@ -72,7 +72,7 @@ impl FakeCloud {
         let listener = Listener::bind(&options.listen).await?;
         let stop = CancellationToken::new();
         let receipts = Arc::new(Receipts::default());
-        let beats = options.agents.as_ref().map(|agents| Arc::clone(&agents.beats));
+        let heartbeats = options.agents.as_ref().map(|agents| Arc::clone(&agents.beats));
         let mut credentials = Credentials::default();
         let booter: Arc<dyn AgentLauncher> = match &options.agents {
             Some(agents) => {
@@ -97,8 +97,8 @@ impl FakeCloud {
             credentials,
             stop.clone(),
         )?;
-        let beats = beats.unwrap_or_default();
-        let service = Service { cloud_state, receipts, beats, token: options.token, dialect };
+        let heartbeats = heartbeats.unwrap_or_default();
+        let service = Service { cloud_state, receipts, heartbeats, token: options.token, dialect };
         Ok(Self { listener, service, clock, spawner, stop })
     }
 

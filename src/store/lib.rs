@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `mod` | [`FleetStore`]: proposals and reads |
+//! | `lib` | [`FleetStore`]: proposals and reads |
 //! | `consensus` | [`Consensus`]: the operations that the store needs from a `cluster` replica |
 //! | `author` | [`Author`]: a proposal's actor, fencing session and request ID |
 //! | `deprecated` | aliases for names from earlier releases |

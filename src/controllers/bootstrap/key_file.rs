@@ -28,9 +28,7 @@ pub(super) fn fault(path: &Path) -> Option<String> {
     let head = match head(path) {
         Ok(head) => head,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Some(format!(
-                "{shown} is not there; each replica may lead, and needs a copy of the key"
-            ));
+            return Some(format!("{shown} does not exist; every replica needs a copy of the key"));
         }
         Err(error) => {
             let remedy = "make it a file that the replica's user can read";
@@ -45,15 +43,16 @@ pub(super) fn fault(path: &Path) -> Option<String> {
     }
     let head = String::from_utf8_lossy(&head);
     if head.starts_with("ssh-") || head.starts_with("ecdsa-") || head.starts_with("sk-") {
-        return Some(format!("{shown} is a public key; name the file of its private half"));
+        return Some(format!("{shown} is a public key; specify the private key file instead"));
     }
     if !head.contains("PRIVATE KEY") {
-        return Some(format!("{shown} is no private key; `ssh-keygen` makes one"));
+        return Some(format!("{shown} is not a private key; create one with `ssh-keygen`"));
     }
     has_passphrase(&head).then(|| {
-        let remedy =
-            format!("use a key without one, or take it off a copy with `ssh-keygen -p -f {shown}`");
-        format!("{shown} has a passphrase, which nobody could type; {remedy}")
+        let remedy = format!(
+            "use a key without one, or remove it from a copy with `ssh-keygen -p -f {shown}`"
+        );
+        format!("{shown} has a passphrase, which a replica cannot enter; {remedy}")
     })
 }
 
@@ -108,7 +107,7 @@ mod tests {
                 && message("text").contains("`chmod 600 /")
         );
         fs::set_permissions(path("text"), fs::Permissions::from_mode(0o600)).unwrap();
-        assert!(message("text").contains("text is no private key"));
+        assert!(message("text").contains("text is not a private key"));
         if Command::new("ssh-keygen").arg("-?").output().is_err() {
             return;
         }

@@ -94,7 +94,7 @@ impl ListingHistory {
     pub(crate) fn unanswered(
         &mut self,
         fleet: &FleetState,
-        unresolved_orders: &UnresolvedLaunches,
+        unresolved_launches: &UnresolvedLaunches,
         provider: &str,
         machines: &[Machine],
         now: Instant,
@@ -104,9 +104,10 @@ impl ListingHistory {
         let tags: BTreeSet<&str> = tags.map(String::as_str).collect();
         let timeout_ms = fleet.settings().launch_timeout_ms;
         let is_late = |instance: &Instance| {
-            let since = unresolved_orders.since(fleet, instance);
+            let since = unresolved_launches.since(fleet, instance);
             since.is_some_and(|since| {
-                since.plus_ms(timeout_ms) <= log_now || unresolved_orders.is_unneeded(&instance.id)
+                since.plus_ms(timeout_ms) <= log_now
+                    || unresolved_launches.is_unneeded(&instance.id)
             })
         };
         let open = fleet.instances_in_state(InstanceState::Provisioning).filter(|instance| {

@@ -47,7 +47,7 @@ type Listed = (String, Result<Vec<Machine>, ProviderError>);
 pub(crate) struct Orphans {
     pub(super) liveness: Arc<Liveness>,
     pub(super) providers: Arc<Providers>,
-    unresolved_orders: UnresolvedLaunches,
+    unresolved_launches: UnresolvedLaunches,
     pub(super) missing_instances: MissingInstances,
     schedulers: Schedulers,
     /// In-flight listings, which may outlive the pass that started them.
@@ -99,7 +99,7 @@ impl Orphans {
         Self {
             liveness,
             providers,
-            unresolved_orders: UnresolvedLaunches::default(),
+            unresolved_launches: UnresolvedLaunches::default(),
             missing_instances: MissingInstances::default(),
             schedulers: Schedulers::default(),
             under_way: FuturesUnordered::new(),
@@ -109,8 +109,8 @@ impl Orphans {
     }
 
     /// Shares the provisioner's record of unconfirmed launch requests with this controller.
-    pub(crate) fn with_unresolved_launches(self, unresolved_orders: UnresolvedLaunches) -> Self {
-        Self { unresolved_orders, ..self }
+    pub(crate) fn with_unresolved_launches(self, unresolved_launches: UnresolvedLaunches) -> Self {
+        Self { unresolved_launches, ..self }
     }
 
     /// Makes the controller publish instances that are absent from listings to `missing_instances`.
@@ -190,7 +190,7 @@ impl Orphans {
         self.missing_instances.listed(&name, known.listing_history.absent());
         let forgets = self.providers.get(&fleet, &name).is_ok_and(|one| !one.remembers_orders());
         let log_now = LogTime::from_ms(leader.now_ms());
-        let unresolved = &self.unresolved_orders;
+        let unresolved = &self.unresolved_launches;
         let mut abandoned =
             known.listing_history.unanswered(&fleet, unresolved, &name, &machines, now, log_now);
         // All other launch requests are retried with the same idempotency key until the provider
@@ -273,8 +273,8 @@ impl Orphans {
                 steps.extend(known.wait(&machine, obstacle));
             } else if !report_only || known.reported.insert(machine.id.clone()) {
                 let free = free_id(&fleet, &machine).map(ToOwned::to_owned);
-                let chance = self.providers.chance();
-                let id = free.unwrap_or_else(|| shortage::new_instance_id(wall_ms, chance));
+                let rng = self.providers.rng();
+                let id = free.unwrap_or_else(|| shortage::new_instance_id(wall_ms, rng));
                 steps.push(record(name, &machine, id, report_only));
                 if !report_only {
                     known.listing_history.forget(&machine.id);

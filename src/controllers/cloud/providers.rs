@@ -27,7 +27,7 @@ pub type ProviderFactory =
 pub struct Providers {
     build: ProviderFactory,
     clock: Clock,
-    chance: SharedRng,
+    rng: SharedRng,
     /// The cluster ID that every machine is labeled with.
     cluster_id: String,
     delivery: AgentDelivery,
@@ -75,7 +75,7 @@ impl Providers {
         Self {
             build,
             clock,
-            chance: SharedRng::system(),
+            rng: SharedRng::system(),
             cluster_id,
             delivery: AgentDelivery::default(),
             built: Mutex::default(),
@@ -86,8 +86,8 @@ impl Providers {
 
     /// Sets the random number generator that controllers use.
     #[must_use]
-    pub fn with_chance(mut self, chance: SharedRng) -> Self {
-        self.chance = chance;
+    pub fn with_chance(mut self, rng: SharedRng) -> Self {
+        self.rng = rng;
         self
     }
 
@@ -152,8 +152,8 @@ impl Providers {
     }
 
     /// Returns the random number generator for instance IDs and retry jitter.
-    pub(crate) fn chance(&self) -> &SharedRng {
-        &self.chance
+    pub(crate) fn rng(&self) -> &SharedRng {
+        &self.rng
     }
 
     /// Returns the cluster ID that every machine is labeled with.

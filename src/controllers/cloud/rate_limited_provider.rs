@@ -139,8 +139,9 @@ impl RateLimitedProvider {
 
     /// Refreshes the provider's instance types and prices, unless that was done recently.
     pub(crate) async fn refresh_offers(&self) {
-        let ask = async { self.record_retry_after(self.acquire().await.instance_types().await) };
-        self.offerings.refresh(&self.clock, ask).await;
+        let request =
+            async { self.record_retry_after(self.acquire().await.instance_types().await) };
+        self.offerings.refresh(&self.clock, request).await;
     }
 
     /// See [`Provider::zones`].

@@ -31,7 +31,7 @@ pub(crate) fn record_launch(
     }
     let reason = format!("the provider's machine {} is {}", machine.id, machine.state);
     let state = machine.state;
-    let purchase = Kind::RecordPurchase(RecordPurchase {
+    let record = Kind::RecordPurchase(RecordPurchase {
         instance_id: instance.id.as_str().to_owned(),
         provider_ref: machine.id,
         region: machine.region,
@@ -47,7 +47,7 @@ pub(crate) fn record_launch(
         MachineState::Terminating => Some(fail(instance, FailureKind::Stale, reason)),
         MachineState::Terminated => Some(fail(instance, FailureKind::Vanished, reason)),
     };
-    steps.push(purchase);
+    steps.push(record);
     steps.extend(next);
     steps
 }

@@ -48,7 +48,7 @@ pub(crate) struct Provisioner {
     /// When each unconfirmed launch request is retried. A new leader starts without this state and
     /// retries immediately, which is safe because the instance ID is the idempotency key.
     retries: Retries<InstanceId>,
-    unresolved_orders: UnresolvedLaunches,
+    unresolved_launches: UnresolvedLaunches,
     sent: SentLaunches,
     /// The latest error of each launch request that is still unconfirmed after several attempts.
     launch_errors: BTreeMap<InstanceId, LaunchError>,
@@ -62,20 +62,20 @@ struct LaunchError {
 
 impl Provisioner {
     pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        let retries = Retries::with_rng(providers.chance().clone());
+        let retries = Retries::with_rng(providers.rng().clone());
         Self {
             providers,
             calls: InFlightCalls::new(),
             retries,
-            unresolved_orders: UnresolvedLaunches::default(),
+            unresolved_launches: UnresolvedLaunches::default(),
             sent: SentLaunches::default(),
             launch_errors: BTreeMap::new(),
         }
     }
 
     /// Makes the provisioner share its unconfirmed launch requests with other controllers.
-    pub(crate) fn with_unresolved_launches(self, unresolved_orders: UnresolvedLaunches) -> Self {
-        Self { unresolved_orders, ..self }
+    pub(crate) fn with_unresolved_launches(self, unresolved_launches: UnresolvedLaunches) -> Self {
+        Self { unresolved_launches, ..self }
     }
 
     /// Withdraws surplus launch requests and commits new ones for pools that are below their
@@ -94,7 +94,7 @@ impl Provisioner {
         let planner =
             LaunchPlanner::new(&fleet, &self.providers, now).with_launch_errors(errors.collect());
         let clock = leader.store().clock();
-        let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.chance());
+        let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
         let steps = shortage::plan(&planner, new_id);
         if planted::is(Bug::BuyBeforeIntent) {
             launch_uncommitted(&self.providers, leader, &steps).await;
@@ -115,7 +115,7 @@ impl Provisioner {
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 let body = self.providers.complete(instance.id.as_str(), &instance.request_body);
-                let in_doubt_since = self.unresolved_orders.since(&fleet, &instance);
+                let in_doubt_since = self.unresolved_launches.since(&fleet, &instance);
                 let (leader, sent) = (leader.clone(), self.sent.clone());
                 LaunchAttempt { leader, sent, instance, in_doubt_since }.run(provider, body)
             });
@@ -138,7 +138,7 @@ impl Provisioner {
             fleet.instance(id.as_str()).is_some_and(|one| one.state == InstanceState::Provisioning)
         };
         self.retries.retain(open);
-        self.unresolved_orders.retain(open);
+        self.unresolved_launches.retain(open);
         self.sent.retain(open);
         self.launch_errors.retain(|id, _| open(id));
     }
@@ -146,14 +146,15 @@ impl Provisioner {
     fn due(&self, fleet: &FleetState, now: Instant) -> Due {
         let without_idempotency_keys = self.without_idempotency_keys(fleet);
         let unneeded = unneeded(fleet, &self.sent).into_iter();
-        self.unresolved_orders.set_unneeded(unneeded.map(|(order, _)| order.id.clone()).collect());
+        self.unresolved_launches
+            .set_unneeded(unneeded.map(|(order, _)| order.id.clone()).collect());
         self.calls.due(fleet, InstanceState::Provisioning, |instance| {
             // A provider without idempotency keys would launch a second machine on a retry.
             let once = without_idempotency_keys.contains(instance.provider.as_str());
-            let already_sent = once && self.unresolved_orders.since(fleet, instance).is_some();
+            let already_sent = once && self.unresolved_launches.since(fleet, instance).is_some();
             self.retries.is_due(&instance.id, now)
                 && !already_sent
-                && !self.unresolved_orders.is_unneeded(&instance.id)
+                && !self.unresolved_launches.is_unneeded(&instance.id)
         })
     }
 
@@ -177,12 +178,12 @@ impl Provisioner {
         let id = instance.id.as_str();
         let failed = report.failed;
         if !had_no_effect(&answer) {
-            self.unresolved_orders.note(&instance.id, LogTime::from_ms(leader.now_ms()));
-        } else if self.unresolved_orders.since(&leader.view().fleet, instance).is_none() {
+            self.unresolved_launches.note(&instance.id, LogTime::from_ms(leader.now_ms()));
+        } else if self.unresolved_launches.since(&leader.view().fleet, instance).is_none() {
             self.sent.unsend(&instance.id);
         }
         let refused = answer.as_ref().err().is_some_and(refuses);
-        self.unresolved_orders.set_refused(&instance.id, refused);
+        self.unresolved_launches.set_refused(&instance.id, refused);
         let mut launch_error = None;
         match answer {
             Ok(machine) => {
@@ -227,7 +228,7 @@ impl Provisioner {
         instance: &Instance,
         error: &ProviderError,
     ) -> RetryAdvice {
-        let in_doubt = self.unresolved_orders.since(&leader.view().fleet, instance).is_some();
+        let in_doubt = self.unresolved_launches.since(&leader.view().fleet, instance).is_some();
         // One retry covers a provider that is only restarting.
         let is_brief = matches!(error, ProviderError::Unreachable(_))
             && self.retries.attempts(&instance.id) == 0;

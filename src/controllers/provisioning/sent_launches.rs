@@ -24,36 +24,36 @@ impl SentLaunches {
 
     /// Marks a launch request as withdrawn. Returns false if it was sent, or if an earlier session
     /// created it and may have sent it.
-    pub(crate) fn withdraw(&self, fleet: &FleetState, order: &Instance) -> bool {
-        self.is_unsent(fleet, order) && self.decide(&order.id, LaunchStatus::Withdrawn)
+    pub(crate) fn withdraw(&self, fleet: &FleetState, request: &Instance) -> bool {
+        self.is_unsent(fleet, request) && self.decide(&request.id, LaunchStatus::Withdrawn)
     }
 
     /// Records that no attempt so far had an effect, so that the launch request can be withdrawn
     /// again.
     pub(crate) fn unsend(&self, id: &InstanceId) {
-        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if orders.get(id) == Some(&LaunchStatus::Sent) {
-            orders.remove(id);
+        let mut statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if statuses.get(id) == Some(&LaunchStatus::Sent) {
+            statuses.remove(id);
         }
     }
 
     /// Returns whether it is certain that no provider has accepted the launch request.
-    pub(crate) fn is_unsent(&self, fleet: &FleetState, order: &Instance) -> bool {
-        let orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        order.created_at > fleet.session().opened_at
-            && orders.get(&order.id) != Some(&LaunchStatus::Sent)
+    pub(crate) fn is_unsent(&self, fleet: &FleetState, request: &Instance) -> bool {
+        let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        request.created_at > fleet.session().opened_at
+            && statuses.get(&request.id) != Some(&LaunchStatus::Sent)
     }
 
     /// Returns the withdrawn launch requests, some of which may still be pending in the log.
     pub(crate) fn withdrawn(&self) -> BTreeSet<InstanceId> {
-        let orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let withdrawn = orders.iter().filter(|(_, status)| **status == LaunchStatus::Withdrawn);
+        let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let withdrawn = statuses.iter().filter(|(_, status)| **status == LaunchStatus::Withdrawn);
         withdrawn.map(|(id, _)| id.clone()).collect()
     }
 
     fn decide(&self, id: &InstanceId, status: LaunchStatus) -> bool {
-        let mut orders = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *orders.entry(id.clone()).or_insert(status) == status
+        let mut statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *statuses.entry(id.clone()).or_insert(status) == status
     }
 
     /// Drops every launch request for which `is_open` returns false.

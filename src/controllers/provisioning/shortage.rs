@@ -184,8 +184,8 @@ pub(crate) fn truncate_reason(mut reason: String) -> String {
 }
 
 /// Generates a unique instance ID that sorts by time (UUID v7).
-pub(crate) fn new_instance_id(wall_ms: u64, chance: &SharedRng) -> String {
-    let random: [u8; 10] = chance.bytes();
+pub(crate) fn new_instance_id(wall_ms: u64, rng: &SharedRng) -> String {
+    let random: [u8; 10] = rng.bytes();
     format!("i-{}", Builder::from_unix_timestamp_millis(wall_ms, &random).into_uuid().simple())
 }
 

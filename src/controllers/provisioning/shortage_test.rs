@@ -62,7 +62,7 @@ async fn launches_never_raise_occupancy_above_max_nodes() {
     for id in ["i1", "i2", "i3"] {
         world.running(id, "a");
     }
-    let full = || format!("hold a {FULL:?}");
+    let full = || format!("hold a {:?}", LaunchHold::AtMaxNodes.to_string());
     let node = world.node("m-i1");
     world.accept(Kind::DeclareLost(navarch_proto::fleet::DeclareLost {
         node_id: "m-i1".to_owned(),

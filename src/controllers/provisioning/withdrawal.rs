@@ -10,12 +10,12 @@ use super::sent_launches::SentLaunches;
 
 /// Returns proposals that fail the unneeded launch requests that no provider has accepted.
 pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
-    let fail = |(order, reason): (&Arc<Instance>, &str)| {
+    let fail = |(request, reason): (&Arc<Instance>, &str)| {
         // Feature level 0 uses `LaunchTimeout`, because release 0.1.0 does not know `Withdrawn`.
         let kind =
             if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
         Kind::FailInstance(FailInstance {
-            instance_id: order.id.to_string(),
+            instance_id: request.id.to_string(),
             kind: kind.into(),
             reason: format!("withdrawn before a provider accepted it: {reason}"),
             instance_revision: 0,
@@ -23,7 +23,7 @@ pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
         })
     };
     let unneeded = unneeded(fleet, sent).into_iter();
-    unneeded.filter(|(order, _)| sent.withdraw(fleet, order)).map(fail).collect()
+    unneeded.filter(|(request, _)| sent.withdraw(fleet, request)).map(fail).collect()
 }
 
 /// Returns the unneeded launch requests of all pools, each with a reason.
@@ -38,12 +38,12 @@ pub(super) fn unneeded<'a>(
 }
 
 /// Returns whether a launch request is still pending and may be sent.
-pub(super) fn is_needed(fleet: &FleetState, order: &Instance, sent: &SentLaunches) -> bool {
-    let record = fleet.instance(order.id.as_str());
+pub(super) fn is_needed(fleet: &FleetState, request: &Instance, sent: &SentLaunches) -> bool {
+    let record = fleet.instance(request.id.as_str());
     let is_open = record.is_some_and(|record| record.state == InstanceState::Provisioning);
-    let pool = fleet.pool(order.pool.as_str());
+    let pool = fleet.pool(request.pool.as_str());
     let mut unneeded = pool.into_iter().flat_map(|pool| unneeded_in(fleet, pool, sent));
-    is_open && !unneeded.any(|(other, _)| other.id == order.id)
+    is_open && !unneeded.any(|(other, _)| other.id == request.id)
 }
 
 /// Selects a pool's unneeded launch requests. Among those above the target, unsent requests go
@@ -59,40 +59,40 @@ fn unneeded_in<'a>(
         return Vec::new();
     }
     let withdrawn = sent.withdrawn();
-    let cancelled = |order: &Instance| {
+    let cancelled = |request: &Instance| {
         if pool.paused {
             Some("an operator paused the pool")
-        } else if fleet.provider_spec(order.provider.as_str()).is_some_and(observes) {
+        } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
             Some("its provider is in observe mode")
         } else {
             // A withdrawal is final even before it is committed, whatever the pool needs now.
-            withdrawn.contains(&order.id).then_some(ENOUGH)
+            withdrawn.contains(&request.id).then_some(ENOUGH)
         }
     };
     let (mut unneeded, mut others) = (Vec::new(), Vec::new());
     let open = fleet.instances_in_state(InstanceState::Provisioning);
-    for order in open.filter(|order| order.pool == pool.name) {
-        match cancelled(order) {
-            Some(reason) => unneeded.push((order, reason)),
-            None if is_replacement(fleet, order) => {}
-            None => others.push(order),
+    for request in open.filter(|request| request.pool == pool.name) {
+        match cancelled(request) {
+            Some(reason) => unneeded.push((request, reason)),
+            None if is_replacement(fleet, request) => {}
+            None => others.push(request),
         }
     }
     let surplus = counts.size().saturating_sub(fleet.wanted_size(pool)) as usize;
     let surplus = surplus.saturating_sub(unneeded.len());
     if surplus > 0 {
-        others.sort_by_cached_key(|order| {
-            Reverse((sent.is_unsent(fleet, order), order.created_at, order.id.clone()))
+        others.sort_by_cached_key(|request| {
+            Reverse((sent.is_unsent(fleet, request), request.created_at, request.id.clone()))
         });
-        unneeded.extend(others.into_iter().take(surplus).map(|order| (order, ENOUGH)));
+        unneeded.extend(others.into_iter().take(surplus).map(|request| (request, ENOUGH)));
     }
     unneeded
 }
 
 /// Returns whether a launch request replaces a running instance, in which case it does not add to
 /// the pool's size.
-fn is_replacement(fleet: &FleetState, order: &Instance) -> bool {
-    let old = order.replaces.as_ref().and_then(|id| fleet.instance(id.as_str()));
+fn is_replacement(fleet: &FleetState, request: &Instance) -> bool {
+    let old = request.replaces.as_ref().and_then(|id| fleet.instance(id.as_str()));
     old.is_some_and(|old| old.is_being_replaced())
 }
 

@@ -38,12 +38,12 @@ impl HostRepairs {
         command: &NodeCommand,
         report: &mut Report,
     ) -> Option<Kind> {
-        let why = match self.ask(leader, node, command).await {
+        let why = match self.call_provider(leader, node, command).await {
             Ok(Restart::Begun) => {
                 let (node_id, command_ids) = (node.id.to_string(), vec![command.id.to_string()]);
                 return Some(Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
             }
-            Ok(Restart::NotOffered) => "its provider repairs no hosts".to_owned(),
+            Ok(Restart::NotOffered) => "its provider does not support host repairs".to_owned(),
             Ok(Restart::NeverExisted) => "its provider has no such machine".to_owned(),
             Err(error) => {
                 report.fail(format!("reporting the host of {}: {error}", node.id));
@@ -57,7 +57,7 @@ impl HostRepairs {
         Some(finish(command, CommandResult::Failed, why))
     }
 
-    async fn ask(
+    async fn call_provider(
         &self,
         leader: &LeaderSession,
         node: &Node,
@@ -69,7 +69,7 @@ impl HostRepairs {
         let name = instance.provider.as_str();
         if fleet.provider_spec(name).is_some_and(observes) {
             return Err(ProviderError::Invalid(format!(
-                "{name} is observed: would report the host"
+                "{name} is in observe mode: would report the host"
             )));
         }
         let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
@@ -121,7 +121,7 @@ fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
         now if now < before => finish(
             command,
             CommandResult::Failed,
-            format!("it is back with {now} of {before} GPUs"),
+            format!("it returned with {now} of {before} GPUs"),
         ),
         _ => finish(command, CommandResult::Succeeded, String::new()),
     })

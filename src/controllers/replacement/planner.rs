@@ -161,14 +161,15 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
                 // be removed first and then launched again.
                 surplus -= 1;
                 stopped =
-                    "the pool is above its target: what it has too many of goes first".to_owned();
+                    "the pool is above its target: surplus machines are removed first".to_owned();
                 continue;
             }
             if budget.at_once_of(case) == 0 {
-                return "as many machines as may be at once are out of service".to_owned();
+                return "disruption budget reached: too many machines are unavailable".to_owned();
             }
             if budget.per_hour == 0 {
-                return "as many machines as may be in an hour were replaced".to_owned();
+                return "disruption budget reached: too many replacements in the last hour"
+                    .to_owned();
             }
             if let Some(reason) = self.breaker_check.reason(case.node) {
                 stopped = reason;
@@ -329,8 +330,8 @@ fn mass(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<String> {
     let percent = fleet.settings().breaker_open_percent as usize;
     (count * 100 > all * percent).then(|| {
         format!(
-            "more than {percent} % of the pool's nodes are unhealthy, which a new machine would \
-             hardly mend: look, and uncordon the nodes that are well"
+            "more than {percent} % of the pool's nodes are unhealthy, which new machines are \
+             unlikely to fix: investigate, and uncordon the healthy nodes"
         )
     })
 }
@@ -345,7 +346,7 @@ fn recovered(fleet: &FleetState, spec: &PoolSpec, now_ms: u64) -> Vec<Kind> {
     let keep = |instance: &Arc<Instance>| {
         Kind::KeepInstance(KeepInstance {
             instance_id: instance.id.as_str().to_owned(),
-            reason: "its node is well again".to_owned(),
+            reason: "its node has recovered".to_owned(),
             instance_revision: instance.revision.0,
         })
     };
@@ -355,7 +356,7 @@ fn recovered(fleet: &FleetState, spec: &PoolSpec, now_ms: u64) -> Vec<Kind> {
 fn in_place_of(case: &ReplacementCandidate<'_>, order: RequestInstance) -> Kind {
     Kind::RequestInstance(RequestInstance {
         replaces: case.instance.id.as_str().to_owned(),
-        reason: format!("takes the place of {}: {}", case.instance.id, case.reason),
+        reason: format!("replaces {}: {}", case.instance.id, case.reason),
         ..order
     })
 }

@@ -28,7 +28,7 @@ fn step(
     now_ms: u64,
 ) -> Option<Kind> {
     if name.is_empty() {
-        return Some(serve(node, "the pool has no preflight any more"));
+        return Some(serve(node, "the pool no longer has a preflight check"));
     }
     let since = instance.ready_at.unwrap_or(instance.state_since);
     let commands = fleet.commands_of(node.id.as_str());

@@ -54,7 +54,7 @@ pub(crate) fn next_step(
         RepairStep::Done => Some(Kind::UncordonNode(UncordonNode {
             node_id: node.id.as_str().to_owned(),
             reason: format!(
-                "{} is done, which was due: {}",
+                "{} completed; it was required by: {}",
                 repair.action.name(),
                 node.health.reason
             ),
@@ -65,7 +65,7 @@ pub(crate) fn next_step(
         RepairStep::Failed => Some(Kind::UncordonNode(UncordonNode {
             node_id: node.id.as_str().to_owned(),
             reason: format!(
-                "{} failed, and an operator decides what comes next",
+                "{} failed, and the node needs attention from an operator",
                 repair.action.name()
             ),
             keep_cordon: true,
@@ -159,7 +159,7 @@ pub(crate) fn may_report_host(fleet: &FleetState, node: &Node) -> bool {
 /// Builds an unhealthy verdict for a lost node. The verdict starts the host repair, and keeps jobs
 /// away if the agent returns first.
 pub(crate) fn faulty_host(fleet: &FleetState, node: &Node) -> Kind {
-    let reason = "its agent is silent, and no restart brought it back".to_owned();
+    let reason = "its agent sends no heartbeats, even after a restart".to_owned();
     let action = RepairAction::RepairHost.name().to_owned();
     let event = DecidingEvent {
         gpu_index: -1,

@@ -144,7 +144,7 @@ impl Controller for Replacer {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let clock = leader.store().clock();
-        let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.chance());
+        let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
         let fleet = leader.view().fleet;
         self.drain_backoff.read(&fleet);
         let steps = self.plan(&fleet, leader.now_ms(), new_id);

@@ -9,7 +9,10 @@ async fn disruption_budget_limits_hourly_and_concurrent_replacements() {
         lose(&world, &format!("m-a{number}"));
     }
     assert_eq!(planned(&world), ["order for a1", "order for a2"], "a tenth of 20 an hour");
-    assert_eq!(held(&world, "a"), "as many machines as may be in an hour were replaced");
+    assert_eq!(
+        held(&world, "a"),
+        "disruption budget reached: too many replacements in the last hour"
+    );
     for old in ["a1", "a2"] {
         come_up(&world, &replacement_of(&world, old));
     }
@@ -31,7 +34,7 @@ async fn disruption_budget_limits_hourly_and_concurrent_replacements() {
         lose(&world, &format!("m-a{number}"));
     }
     assert_eq!(planned(&world).len(), 4, "a fifth of 20 at once");
-    assert_eq!(held(&world, "a"), "as many machines as may be at once are out of service");
+    assert_eq!(held(&world, "a"), "disruption budget reached: too many machines are unavailable");
 }
 
 /// A flapping node would otherwise cause hundreds of launches per day.
@@ -52,7 +55,10 @@ async fn cancelled_replacement_counts_toward_hourly_limit() {
     world.advance(1).await;
     lose(&world, "m-a1");
     assert_eq!(planned(&world), [""; 0]);
-    assert_eq!(held(&world, "a"), "as many machines as may be in an hour were replaced");
+    assert_eq!(
+        held(&world, "a"),
+        "disruption budget reached: too many replacements in the last hour"
+    );
 }
 
 #[tokio::test(flavor = "current_thread")]

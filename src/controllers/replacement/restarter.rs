@@ -44,9 +44,9 @@ impl Restarter {
         if flow.is_break() || report.failed > before || !is_wanted(&leader.view().fleet, command) {
             return;
         }
-        let why = match self.ask(leader, instance).await {
+        let why = match self.call_provider(leader, instance).await {
             Ok(Restart::Begun) => return,
-            Ok(Restart::NotOffered) => "its provider restarts no machines".to_owned(),
+            Ok(Restart::NotOffered) => "its provider does not support restarts".to_owned(),
             Ok(Restart::NeverExisted) => "its provider has no such machine".to_owned(),
             Err(error) => {
                 report.fail(format!("restarting {}: {error}", instance.id));
@@ -63,7 +63,7 @@ impl Restarter {
         let _ = leader.apply_steps([Kind::AcknowledgeCommand(ended)], report).await;
     }
 
-    async fn ask(
+    async fn call_provider(
         &self,
         leader: &LeaderSession,
         instance: &Instance,

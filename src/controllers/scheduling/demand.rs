@@ -92,9 +92,9 @@ pub(crate) fn demand_of(fleet: &FleetState, spec: &PoolSpec, view: &SchedulerVie
     let (busy, held) = occupied(fleet, &spec.name, view);
     let nodes =
         |count: u32| if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
-    let mut summary = format!("{}: {} at work", view.name, nodes(busy));
+    let mut summary = format!("{}: {} busy", view.name, nodes(busy));
     if held > 0 {
-        summary += &format!(", {held} held by hand");
+        summary += &format!(", {held} unavailable");
     }
     summary += &match waiting.jobs {
         0 => ", no job waits for machines".to_owned(),

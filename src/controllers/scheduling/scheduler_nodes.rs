@@ -244,7 +244,8 @@ impl Pass {
             let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
             if let Some(unmatched) = view.unmatched_busy_node(fleet, pool) {
                 let waits_for = format!(
-                    "{} runs work on its node {}, which is none of the fleet's machines as far as their ids and names tell",
+                    "{} runs work on its node {}, which matches no machine of the fleet by ID or \
+                     name",
                     view.name, unmatched.name
                 );
                 node_records.push(SchedulerNodeRecord {

@@ -98,7 +98,7 @@ impl Schedulers {
         match &poll.what {
             Err(why) => SchedulerAnswer::Silent(why.clone()),
             Ok(_) if poll.at_ms.saturating_add(HOLDS_FOR_MS) < now_ms => {
-                SchedulerAnswer::Silent(format!("{} has not answered lately", spec.r#type))
+                SchedulerAnswer::Silent(format!("{} has not responded recently", spec.r#type))
             }
             Ok(view) => SchedulerAnswer::Fresh(Arc::clone(view)),
         }

@@ -234,7 +234,7 @@ async fn demand_strategy_counts_busy_held_and_requested_nodes() {
     let pool = world.fleet.fleet().pool("a").unwrap().clone();
     assert_eq!(
         (pool.target, &*pool.reason),
-        (6, "Slurm: 1 node at work, 1 held by hand, 4 jobs wait for 4 nodes: 3 to 6")
+        (6, "Slurm: 1 node busy, 1 unavailable, 4 jobs wait for 4 nodes: 3 to 6")
     );
     world.slurm.silence(true);
     world.poll().await;

@@ -93,13 +93,13 @@ mod tests {
 
     #[test]
     fn late_acknowledgment_starts_a_new_heartbeat_period() {
-        let beats = HeartbeatLog::default();
+        let log = HeartbeatLog::default();
         let second = Duration::from_secs(1);
         for (sent_ms, acked_ms) in [(0, 10), (1_000, 1_900), (2_000, 2_990), (3_000, 4_001)] {
-            beats.note("a", second, sent_ms, acked_ms);
+            log.note("a", second, sent_ms, acked_ms);
         }
-        beats.note("b", second, 500, 600);
-        let stretches: Vec<_> = beats
+        log.note("b", second, 500, 600);
+        let stretches: Vec<_> = log
             .all()
             .into_iter()
             .map(|(node, of)| {

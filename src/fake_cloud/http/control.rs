@@ -106,9 +106,9 @@ pub(super) async fn receipts(State(service): State<Service>) -> Response {
 }
 
 /// Handles `GET /v1/admin/beats`.
-pub(super) async fn beats(State(service): State<Service>) -> Response {
+pub(super) async fn heartbeats(State(service): State<Service>) -> Response {
     let line = |(node_id, stretches)| json!({"node_id": node_id, "stretches": stretches});
-    lines(service.beats.all().into_iter().map(line))
+    lines(service.heartbeats.all().into_iter().map(line))
 }
 
 /// Builds a response with one JSON object per line.

@@ -26,7 +26,7 @@ const BODY_LIMIT: usize = 256 * 1024;
 pub(crate) struct Service {
     pub(crate) cloud_state: Arc<CloudState>,
     pub(crate) receipts: Arc<Receipts>,
-    pub(crate) beats: Arc<HeartbeatLog>,
+    pub(crate) heartbeats: Arc<HeartbeatLog>,
     pub(crate) token: Option<SecretString>,
     pub(crate) dialect: Dialect,
 }
@@ -45,7 +45,7 @@ pub(crate) fn router(service: Service) -> Router {
         .route("/v1/admin/instances/{id}/kill", post(control::kill))
         .route("/v1/admin/instances/{id}/revive", post(control::revive))
         .route("/v1/admin/receipts", get(control::receipts))
-        .route("/v1/admin/beats", get(control::beats))
+        .route("/v1/admin/beats", get(control::heartbeats))
         .fallback(no_such_path)
         .method_not_allowed_fallback(no_such_method)
         .layer(middleware::from_fn_with_state(service.clone(), authorize));

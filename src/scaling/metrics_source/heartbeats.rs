@@ -7,7 +7,7 @@ use navarch_store::liveness::Liveness;
 
 use super::{
     AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, TimedValue,
-    histories::Histories, means::Means,
+    histories::Histories, means::UtilizationMeans,
 };
 use crate::{Autoscalers, Sample};
 
@@ -21,7 +21,7 @@ pub struct Heartbeats {
     liveness: Arc<Liveness>,
     histories: Histories,
     /// The means that were precomputed for the current autoscaler pass.
-    means: Mutex<Means>,
+    means: Mutex<UtilizationMeans>,
 }
 
 impl Heartbeats {
@@ -36,7 +36,7 @@ impl Heartbeats {
         let now_ms = fleet.log_time_ms();
         let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
         let pools: Vec<_> = specs.iter().filter(|pool| autoscalers.needs(pool).history).collect();
-        let means = Means::of(AutoscalerPass { fleet, pools: &pools, now_ms }, None);
+        let means = UtilizationMeans::of(AutoscalerPass { fleet, pools: &pools, now_ms }, None);
         for pool in &pools {
             if let Some(reading) = means.get(pool) {
                 let query = MetricsQuery { fleet, pool, needs: autoscalers.needs(pool), now_ms };
@@ -58,14 +58,14 @@ impl Heartbeats {
     fn read<T>(
         &self,
         MetricsQuery { fleet, pool, now_ms, .. }: MetricsQuery<'_>,
-        value: fn(&Means, &PoolSpec) -> T,
+        value: fn(&UtilizationMeans, &PoolSpec) -> T,
     ) -> T {
         let prepared = self.means.lock().unwrap_or_else(PoisonError::into_inner);
         if prepared.include(pool, now_ms) {
             return value(&prepared, pool);
         }
         let pass = AutoscalerPass { fleet, pools: &[pool], now_ms };
-        value(&Means::of(pass, Some(&self.liveness)), pool)
+        value(&UtilizationMeans::of(pass, Some(&self.liveness)), pool)
     }
 }
 
@@ -76,19 +76,19 @@ impl MetricsSource for Heartbeats {
     }
 
     fn prepare(&self, pass: AutoscalerPass<'_>) {
-        let means = Means::of(pass, Some(&self.liveness));
+        let means = UtilizationMeans::of(pass, Some(&self.liveness));
         *self.means.lock().unwrap_or_else(PoisonError::into_inner) = means;
     }
 
     fn utilization_ceiling(&self, query: MetricsQuery<'_>) -> Option<f64> {
-        self.read(query, Means::ceiling)
+        self.read(query, UtilizationMeans::ceiling)
     }
 
     async fn figures(&self, query: MetricsQuery<'_>) -> PoolMetricValues {
         if !query.needs.utilization {
             return PoolMetricValues::default();
         }
-        match self.read(query, Means::get) {
+        match self.read(query, UtilizationMeans::get) {
             Some(reading) => {
                 let needs_history = query.needs.history;
                 let history = needs_history.then(|| self.history(query, reading));

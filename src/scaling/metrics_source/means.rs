@@ -13,7 +13,7 @@ const LOOKUP_COST_RATIO: usize = 10;
 /// The mean GPU utilization of some pools at one time. Only managed nodes with a recent heartbeat
 /// count, and each mean carries the time of its oldest heartbeat.
 #[derive(Debug, Default)]
-pub(super) struct Means {
+pub(super) struct UtilizationMeans {
     now_ms: u64,
     by_pool: HashMap<String, Mean>,
 }
@@ -37,7 +37,7 @@ pub fn in_service(node: &Node) -> bool {
     wanted && !node.is_lost() && !unhealthy
 }
 
-impl Means {
+impl UtilizationMeans {
     /// Computes the means for the pools of a pass. `received` holds the heartbeats that the leader
     /// received directly.
     pub(super) fn of(pass: AutoscalerPass<'_>, received: Option<&Liveness>) -> Self {

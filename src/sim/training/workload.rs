@@ -245,7 +245,7 @@ impl Workload {
             if fleet.node(&node_id).is_some_and(|node| node.has_unhealthy_verdict()) {
                 let uncordon = UncordonNode {
                     node_id,
-                    reason: "mended by hand".to_owned(),
+                    reason: "repaired manually".to_owned(),
                     ..UncordonNode::default()
                 };
                 proposals.push((Kind::UncordonNode(uncordon), "operator".to_owned()));

@@ -244,12 +244,12 @@ async fn heartbeats_stop_on_kill_or_termination_and_resume_on_revive() {
     for key in ["killed", "ended", "kept"] {
         ids.push(cloud.order(key, &body("p", "l4-1x")).await.id());
     }
-    let beating = |ids: &[String]| {
+    let sending = |ids: &[String]| {
         let received = received.lock().unwrap();
-        let beating: HashSet<&String> = received.heartbeats.iter().map(|(id, _)| id).collect();
-        beating == ids.iter().collect()
+        let sending: HashSet<&String> = received.heartbeats.iter().map(|(id, _)| id).collect();
+        sending == ids.iter().collect()
     };
-    eventually(&cloud.time, async || beating(&ids)).await;
+    eventually(&cloud.time, async || sending(&ids)).await;
     let kill = format!("/v1/admin/instances/{}/kill", ids[0]);
     assert_eq!(cloud.send(Method::POST, &kill, &[], "").await.status, 200);
     assert_eq!(cloud.delete(&ids[1]).await.status, 202);
@@ -257,12 +257,12 @@ async fn heartbeats_stop_on_kill_or_termination_and_resume_on_revive() {
     cloud.time.advance(Duration::from_millis(1)).await;
     received.lock().unwrap().heartbeats.clear();
     eventually(&cloud.time, async || received.lock().unwrap().heartbeats.len() > 3).await;
-    assert!(beating(&ids[2..]));
+    assert!(sending(&ids[2..]));
     let revive = format!("/v1/admin/instances/{}/revive", ids[0]);
     assert_eq!(cloud.send(Method::POST, &revive, &[], "").await.status, 200);
     received.lock().unwrap().heartbeats.clear();
     let back = [ids[0].clone(), ids[2].clone()];
-    eventually(&cloud.time, async || beating(&back)).await;
+    eventually(&cloud.time, async || sending(&back)).await;
 }
 
 #[tokio::test]

@@ -118,12 +118,12 @@ impl Prometheus {
         {
             return cached.clone();
         }
-        let cached = self.ask(spec, metric, previous, now_ms);
+        let cached = self.start_query(spec, metric, previous, now_ms);
         queries.insert(key, cached.clone());
         cached
     }
 
-    fn ask(
+    fn start_query(
         &self,
         spec: &PrometheusSpec,
         metric: Metric,
@@ -135,7 +135,7 @@ impl Prometheus {
         let server = self.server(spec);
         let call = async move {
             match server {
-                Ok(server) => server.ask(&text, &clock, limit).await,
+                Ok(server) => server.query(&text, &clock, limit).await,
                 Err(reason) => Err(reason),
             }
         };

@@ -61,7 +61,7 @@ impl Server {
 
     /// Runs `query` and returns its single number, or the reason why there is none. `limit`
     /// includes the wait for a concurrency permit.
-    pub(super) async fn ask(
+    pub(super) async fn query(
         &self,
         query: &str,
         clock: &Clock,

@@ -78,7 +78,7 @@ async fn prometheus_bearer_token_is_read_from_the_environment() {
 async fn prometheus_query_runs_once_per_interval_unless_it_changes() {
     let server = MockServer::start(http("200 OK", &one_series("42.2"))).await;
     let mut fixture = Fixture::new(&server.url());
-    let values = fixture.ask(ALL, START_MS).await;
+    let values = fixture.values(ALL, START_MS).await;
     assert_eq!(values.utilization, MetricValue::known(42.2, START_MS));
     assert_eq!(
         values.pending_jobs,
@@ -87,14 +87,14 @@ async fn prometheus_query_runs_once_per_interval_unless_it_changes() {
     );
     assert_eq!(values.history.len(), 1);
     assert_eq!(server.requests().len(), 3);
-    let early = fixture.ask(ALL, START_MS + INTERVAL_MS / 2).await;
+    let early = fixture.values(ALL, START_MS + INTERVAL_MS / 2).await;
     assert_eq!(
         early.queue_depth,
         MetricValue::known(43, START_MS),
         "a cached value must keep its original time"
     );
     assert_eq!(server.requests().len(), 3);
-    let next = fixture.ask(ALL, START_MS + INTERVAL_MS).await;
+    let next = fixture.values(ALL, START_MS + INTERVAL_MS).await;
     assert_eq!(next.queue_depth, MetricValue::known(43, START_MS + INTERVAL_MS));
     assert_eq!((next.history.len(), server.requests().len()), (2, 6));
     fixture.spec().queue_depth_query = "other".to_owned();
@@ -103,7 +103,7 @@ async fn prometheus_query_runs_once_per_interval_unless_it_changes() {
     fixture.spec().queue_depth_query.clear();
     assert_eq!(fixture.queue_depth(START_MS + 2 * INTERVAL_MS).await, MetricValue::NotTold);
     fixture.pool.metrics = None;
-    assert_eq!(fixture.ask(ALL, START_MS + 2 * INTERVAL_MS).await, PoolMetricValues::default());
+    assert_eq!(fixture.values(ALL, START_MS + 2 * INTERVAL_MS).await, PoolMetricValues::default());
 }
 
 #[tokio::test]

@@ -65,14 +65,14 @@ impl Fixture {
         self.pool.metrics.as_mut().unwrap().prometheus.as_mut().unwrap()
     }
 
-    async fn ask(&self, needs: Needs, now_ms: u64) -> PoolMetricValues {
+    async fn values(&self, needs: Needs, now_ms: u64) -> PoolMetricValues {
         let query = MetricsQuery { fleet: &self.fleet, pool: &self.pool, needs, now_ms };
         self.source.figures(query).await
     }
 
     async fn queue_depth(&self, now_ms: u64) -> MetricValue<u32> {
         let needs = Needs { queue_depth: true, ..Needs::default() };
-        self.ask(needs, now_ms).await.queue_depth
+        self.values(needs, now_ms).await.queue_depth
     }
 }
 

@@ -38,7 +38,7 @@ async fn real_prometheus_results_yield_values_or_reasons() {
     let deadline = clock.now() + LIMIT;
     let mut now_ms = START_MS;
     let values = loop {
-        let values = fixture.ask(ALL, now_ms).await;
+        let values = fixture.values(ALL, now_ms).await;
         if values.queue_depth == MetricValue::known(70, now_ms) {
             break values;
         }
