@@ -20,18 +20,8 @@ pub fn nearest<'a>(word: &str, candidates: &[&'a str]) -> Option<&'a str> {
 
 /// Returns the Levenshtein distance between the first 64 characters of two words.
 fn distance(left: &str, right: &str) -> usize {
-    let right: Vec<char> = right.chars().take(64).collect();
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (from, letter) in left.chars().take(64).enumerate() {
-        let mut diagonal = row[0];
-        row[0] = from + 1;
-        for (to, other) in right.iter().enumerate() {
-            let replaced = diagonal + usize::from(letter != *other);
-            diagonal = row[to + 1];
-            row[to + 1] = replaced.min(row[to] + 1).min(diagonal + 1);
-        }
-    }
-    row[right.len()]
+    let start = |word: &str| word.chars().take(64).collect::<String>();
+    strsim::levenshtein(&start(left), &start(right))
 }
 
 #[cfg(test)]

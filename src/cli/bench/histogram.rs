@@ -1,48 +1,37 @@
 use std::time::Duration;
 
-/// Resolution of the histogram, which gives a relative error below 1/64.
-const STEPS: u64 = 128;
-const STEP_BITS: u32 = STEPS.trailing_zeros();
+/// Precision of the histogram in decimal digits, which gives a relative error below 1%.
+const SIGNIFICANT_DIGITS: u8 = 2;
 
 /// Largest latency with its own bucket, in microseconds (about 19 hours). Larger values go into the
 /// last bucket.
 const LARGEST_US: u64 = (1 << 36) - 1;
 
-/// Number of buckets: one for each value below `STEPS`, then `STEPS / 2` for each doubling.
-const BUCKETS: usize = index_of(LARGEST_US) + 1;
-
-/// A latency histogram with a fixed size of about 16 KiB.
+/// A latency histogram with a fixed size of about 30 KiB.
 #[derive(Clone)]
 pub(super) struct Histogram {
-    buckets: Vec<u64>,
-    count: u64,
+    buckets: hdrhistogram::Histogram<u64>,
+    /// The exact maximum. The buckets only have a rounded one.
     max_us: u64,
 }
 
 impl Histogram {
+    #[allow(clippy::expect_used, reason = "the bounds are valid constants")]
     pub(super) fn new() -> Self {
-        Self { buckets: vec![0; BUCKETS], count: 0, max_us: 0 }
+        let buckets = hdrhistogram::Histogram::new_with_max(LARGEST_US, SIGNIFICANT_DIGITS);
+        Self { buckets: buckets.expect("the bounds are valid"), max_us: 0 }
     }
 
     /// Records one latency sample.
     pub(super) fn record(&mut self, latency: Duration) {
         let us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         self.max_us = self.max_us.max(us);
-        self.count += 1;
-        self.buckets[index_of(us.min(LARGEST_US))] += 1;
+        self.buckets.saturating_record(us);
     }
 
     /// Returns the given latency percentile in milliseconds, or 0 if the histogram is empty.
-    pub(super) fn percentile_ms(&self, percent: u64) -> f64 {
-        let rank = (self.count * percent).div_ceil(100).max(1);
-        let mut cumulative = 0;
-        for (index, count) in self.buckets.iter().enumerate() {
-            cumulative += count;
-            if cumulative >= rank {
-                return millis(upper_end(index).min(self.max_us));
-            }
-        }
-        0.0
+    pub(super) fn percentile_ms(&self, percent: u8) -> f64 {
+        millis(self.buckets.value_at_percentile(f64::from(percent)).min(self.max_us))
     }
 
     /// Returns the maximum latency in milliseconds.
@@ -55,30 +44,6 @@ impl Histogram {
 #[allow(clippy::cast_precision_loss, reason = "latencies are far below 2^53 us")]
 fn millis(us: u64) -> f64 {
     us as f64 / 1_000.0
-}
-
-#[allow(
-    clippy::cast_possible_truncation,
-    reason = "the values are bounded by BUCKETS, which is small"
-)]
-const fn index_of(us: u64) -> usize {
-    if us < STEPS {
-        return us as usize;
-    }
-    let doublings = us.ilog2() + 1 - STEP_BITS;
-    let step = us >> doublings;
-    (doublings as u64 * (STEPS / 2) + step) as usize
-}
-
-/// Returns the largest value that falls into the bucket `index`.
-fn upper_end(index: usize) -> u64 {
-    let index = index as u64;
-    if index < STEPS {
-        return index;
-    }
-    let doublings = (index - STEPS / 2) / (STEPS / 2);
-    let step = index - doublings * (STEPS / 2);
-    ((step + 1) << doublings) - 1
 }
 
 #[cfg(test)]
@@ -115,12 +80,11 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_value_is_within_its_bucket_bounds(us in 0..=LARGEST_US) {
-            let index = index_of(us);
-            prop_assert!(index < BUCKETS);
-            prop_assert!(us <= upper_end(index));
-            prop_assert!(index == 0 || us > upper_end(index - 1));
-            prop_assert!(upper_end(index) - us <= us / 64);
+        fn percentile_is_at_most_slightly_above_the_sample(us in 0..=LARGEST_US) {
+            let mut histogram = Histogram::new();
+            histogram.record(Duration::from_micros(us));
+            histogram.record(Duration::from_micros(LARGEST_US));
+            prop_assert!((millis(us)..=millis(us + us / 64)).contains(&histogram.percentile_ms(50)));
         }
     }
 }
