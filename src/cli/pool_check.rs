@@ -3,11 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use navarch_config::Config;
+use navarch_config::{Config, ProviderType};
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
 use navarch_provider::{
     CustomProviders, InstanceType, Provider,
-    catalogue::{ProviderKind, other_gpu},
+    catalogue::other_gpu,
     drift::{instance_type, wanted_type},
     fake::NoAgents,
     registry::{BuildContext, Environment, build},
@@ -39,18 +39,22 @@ fn held(config: &Config, pool: &PoolSpec, context: &BuildContext) -> Option<Stri
             continue;
         }
         let wanted = wanted_type(pool, entry);
-        if spec.r#type == "static" && !spec.hosts.iter().any(|one| one.instance_type == wanted) {
+        let kind = ProviderType::of(spec);
+        if kind == Some(ProviderType::Static)
+            && !spec.hosts.iter().any(|one| one.instance_type == wanted)
+        {
             reasons.push(format!("no host of {} is of type {wanted}", entry.name));
             continue;
         }
         // Build errors are ignored for custom providers, which an embedding binary supplies, and
         // for the in-process fake provider of a single replica.
-        let is_custom = spec.r#type == ProviderKind::Custom.name();
-        let is_fake = spec.r#type == ProviderKind::Fake.name();
+        let is_custom = kind == Some(ProviderType::Custom);
+        let is_fake = kind == Some(ProviderType::Fake);
         let alone = is_fake && spec.url.is_empty() && context.voters < 2;
         // The in-cluster Kubernetes configuration exists only inside a Pod, so that error is
         // ignored too.
-        let in_pod = spec.r#type == "kubernetes" && !spec.options.contains_key("kubeconfig");
+        let in_pod =
+            kind == Some(ProviderType::Kubernetes) && !spec.options.contains_key("kubeconfig");
         match build(spec, context) {
             Err(error) if !is_custom && !alone && !in_pod => reasons.push(error.to_string()),
             Ok(_) | Err(_) => return None,

@@ -2,7 +2,10 @@
 
 use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 
-use super::section::Section;
+use super::{
+    provider_type::{Location, ProviderType, SshKeys},
+    section::Section,
+};
 
 /// Warns if one of the pool's providers would reject its launch requests or ignore part of them.
 pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[ProviderSpec]) {
@@ -20,12 +23,12 @@ pub(super) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
 fn ssh_key_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {
     let name = &spec.name;
     let names = || pool.ssh_keys.iter().filter(|key| !key.contains(':'));
-    match (spec.r#type.as_str(), names().count()) {
-        ("lambda", 0) => Some(format!(
+    match (ProviderType::of(spec)?.properties().ssh_keys, names().count()) {
+        (SshKeys::ExactlyOne, 0) => Some(format!(
             "`{name}` rejects launch requests without an SSH key; specify the name of a key in \
              the account"
         )),
-        ("lambda" | "aws", 2..) => {
+        (SshKeys::ExactlyOne | SshKeys::AtMostOne, 2..) => {
             let first = names().next()?;
             Some(format!("`{name}` supports only one SSH key: its machines get only `{first}`"))
         }
@@ -37,10 +40,10 @@ fn region_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) ->
     let has_region =
         !(pool.region.is_empty() && entry.regions.is_empty() && spec.region.is_empty());
     let has_zone = !(pool.zones.is_empty() && spec.zone.is_empty());
-    let lacks = match spec.r#type.as_str() {
-        "lambda" => !has_region,
-        "gcp" => !has_region && !has_zone,
-        _ => false,
+    let lacks = match ProviderType::of(spec)?.properties().location {
+        Location::Region => !has_region,
+        Location::Zone => !has_region && !has_zone,
+        Location::Optional => false,
     };
     let name = &spec.name;
     lacks.then(|| {

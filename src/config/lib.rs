@@ -10,11 +10,14 @@
 //! | `replica` | replica-local settings: `cluster.*` and the addresses |
 //! | `settings` | the rest of `server.*`, and `instance_manager.*` |
 //! | `backup`, `breaker`, `notifier`, `schedulers`, `providers`, `pools`, `autoscaling`, `metrics`, `defaults` | the blocks with these names |
-//! | `cloud_needs` | the pool settings that each cloud requires |
+//! | `provider_type` | the keys, the secret and the pool requirements of each provider type |
+//! | `cloud_options`, `static_hosts` | provider keys that only some types read |
+//! | `cloud_needs` | warnings for pools that do not meet the requirements of their providers |
+//! | `budget`, `spares`, `setup_commands` | cost budgets, spare nodes, and setup over SSH |
 //! | `document`, `section`, `values` | YAML with source locations, and a reader that collects all errors in one pass |
 //! | `problem`, `error` | validation errors and their locations; [`ConfigError`] |
 //! | `duration`, `address`, `nearest` | Go-style durations, network addresses, suggestions for misspelled keys |
-//! | `diff` | the changes that `apply` would make, one per line |
+//! | `diff`, `leaves` | the changes that `apply` would make, one per line |
 //! | `yaml` | editing and rewriting a file |
 //! | `dev` | the default configuration of `navarch dev` |
 //!
@@ -155,6 +158,7 @@ mod notifications;
 mod notifier;
 mod pools;
 mod problem;
+mod provider_type;
 mod providers;
 mod replica;
 mod schedulers;
@@ -206,6 +210,8 @@ pub use nearest::nearest;
 #[doc(hidden)]
 pub use problem::Report;
 #[doc(hidden)]
+pub use provider_type::{LAMBDA_URL, ProviderType};
+#[doc(hidden)]
 pub use secrets::{NAVARCH_TOKENS, SecretRules};
 #[doc(hidden)]
 pub use section::Section;
@@ -214,4 +220,4 @@ pub use setup_commands::{quoted, render};
 #[doc(hidden)]
 pub use values::Zero;
 #[doc(hidden)]
-pub use yaml::{FAKE, Yaml};
+pub use yaml::Yaml;

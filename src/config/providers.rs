@@ -1,7 +1,12 @@
 use navarch_proto::fleet::ProviderSpec;
 
 use super::{
-    address::check_url, cloud_options, notifier::is_variable_name, section::Section, static_hosts,
+    address::check_url,
+    cloud_options,
+    notifier::is_variable_name,
+    provider_type::{ProviderType, RequiredKey},
+    section::Section,
+    static_hosts,
 };
 
 pub(super) const KEYS: [&str; 43] = [
@@ -54,87 +59,6 @@ pub(super) const KEYS: [&str; 43] = [
 const COMMON: [&str; 5] =
     ["type", "max_calls_per_second", "max_concurrent_calls", "launches_per_minute", "mode"];
 
-/// Additional keys for each provider type.
-const BY_TYPE: [(&str, &[&str]); 9] = [
-    ("fake", &["gpu_count", "url", "token_env", "ca_file", "region", "zone"]),
-    ("http", &["url", "token_env", "ca_file", "region", "zone"]),
-    ("lambda", &["api_key_env", "region", "url", "ca_file", "image", "file_systems"]),
-    (
-        "gcp",
-        &[
-            "project",
-            "zone",
-            "region",
-            "url",
-            "ca_file",
-            "image",
-            "disk_gb",
-            "disk_type",
-            "credentials",
-            "credentials_file",
-            "metadata_url",
-            "network",
-            "subnetwork",
-            "service_account",
-            "prices",
-        ],
-    ),
-    (
-        "aws",
-        &[
-            "region",
-            "zone",
-            "regions",
-            "url",
-            "ca_file",
-            "image",
-            "images",
-            "disk_gb",
-            "subnets",
-            "security_groups",
-            "instance_profile",
-            "credentials",
-            "profile",
-            "metadata_url",
-            "prices",
-        ],
-    ),
-    (
-        "static",
-        &[
-            "hosts",
-            "region",
-            "ca_file",
-            "ssh_user",
-            "ssh_private_key_path",
-            "ssh_known_hosts_path",
-            "wipe_command",
-        ],
-    ),
-    ("docker", &["image", "network", "socket", "gpus", "gpu_count", "region", "zone"]),
-    (
-        "kubernetes",
-        &[
-            "image",
-            "kubeconfig",
-            "context",
-            "namespace",
-            "kind",
-            "node_selectors",
-            "schedule_timeout",
-            "gpus",
-            "gpu_count",
-            "region",
-            "zone",
-            "prices",
-        ],
-    ),
-    (
-        "custom",
-        &["gpu_count", "url", "api_key_env", "token_env", "ca_file", "project", "region", "zone"],
-    ),
-];
-
 /// Maximum number of GPUs per machine.
 const MAX_GPUS: u32 = 64;
 /// Upper bound for `max_calls_per_second` and `max_concurrent_calls`.
@@ -171,17 +95,16 @@ pub(crate) fn read(file: &Section<'_>) -> Providers {
 }
 
 fn read_one(section: &Section<'_>, name: &str) -> Option<ProviderSpec> {
-    let types = BY_TYPE.map(|(name, _)| name);
+    let types = ProviderType::ALL.map(ProviderType::name);
     if !section.has("type") {
-        section.missing("type", "fake");
+        section.missing("type", ProviderType::Fake.name());
     }
-    let kind = section.choice("type", &types);
-    let known = BY_TYPE.iter().find(|(name, _)| kind.as_deref() == Some(name));
-    let reads = known.map(|(_, keys)| *keys).unwrap_or_default();
+    let kind = section.choice("type", &types).and_then(|name| ProviderType::from_name(&name));
+    let reads = kind.map(|kind| kind.properties().keys).unwrap_or_default();
     let options = cloud_options::read(section, &[reads, &COMMON].concat());
     let spec = ProviderSpec {
         name: name.to_owned(),
-        r#type: kind.clone().unwrap_or_default(),
+        r#type: kind.map(ProviderType::name).unwrap_or_default().to_owned(),
         api_key_env: variable(section, "api_key_env"),
         token_env: variable(section, "token_env"),
         project: section.text("project").unwrap_or_default(),
@@ -200,7 +123,8 @@ fn read_one(section: &Section<'_>, name: &str) -> Option<ProviderSpec> {
     for entry in section.entries().filter(|entry| KEYS.contains(&entry.key.as_str())) {
         let key = entry.key.as_str();
         if !COMMON.contains(&key) && !reads.contains(&key) {
-            section.warning(&entry.key, format!("not used by a provider of type `{kind}`"));
+            section
+                .warning(&entry.key, format!("not used by a provider of type `{}`", kind.name()));
         }
     }
     if !spec.url.is_empty()
@@ -208,17 +132,21 @@ fn read_one(section: &Section<'_>, name: &str) -> Option<ProviderSpec> {
     {
         section.problem("url", message);
     }
-    if kind == "http" && spec.url.is_empty() {
-        section.missing("url", "http://127.0.0.1:50101");
-    }
-    if kind == "static" && spec.hosts.is_empty() {
-        section.missing("hosts", "[{address: 10.0.0.7, instance_type: h100-8x}]");
-    }
-    if ["docker", "kubernetes"].contains(&kind.as_str()) && !section.has("image") {
-        section.missing("image", "navarch:dev");
+    match kind.properties().required {
+        Some(RequiredKey::Url) if spec.url.is_empty() => {
+            section.missing("url", "http://127.0.0.1:50101");
+        }
+        Some(RequiredKey::Hosts) if spec.hosts.is_empty() => {
+            section.missing("hosts", "[{address: 10.0.0.7, instance_type: h100-8x}]");
+        }
+        Some(RequiredKey::Image) if !section.has("image") => {
+            section.missing("image", "navarch:dev");
+        }
+        _ => {}
     }
     // A static provider uses `ca_file` for its BMCs, which have their own URLs.
-    if !spec.ca_file.is_empty() && kind != "static" && !spec.url.starts_with("https://") {
+    if !spec.ca_file.is_empty() && kind != ProviderType::Static && !spec.url.starts_with("https://")
+    {
         section.problem("ca_file", "needs a `url` that starts with `https://`");
     }
     Some(spec)

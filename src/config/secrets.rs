@@ -5,7 +5,9 @@ use navarch_proto::fleet::{
     FleetSpec, NotificationsSpec, NotifierSpec, PrometheusSpec, ProviderSpec,
 };
 
-use super::{address::check_url, notifier::is_variable_name, section::Section};
+use super::{
+    address::check_url, notifier::is_variable_name, provider_type::ProviderType, section::Section,
+};
 
 /// The `server.secrets` allowlist: the origins that each environment variable may be sent to. If it
 /// is unset, all destinations are allowed.
@@ -93,13 +95,9 @@ impl SecretRules {
     /// Checks the credentials that a provider would send. A cloud's default credentials are always
     /// allowed at its default endpoint.
     pub fn check_provider(&self, spec: &ProviderSpec) -> Result<(), String> {
-        let (variable, url) = match (spec.r#type.as_str(), spec.api_key_env.as_str()) {
-            ("lambda", "") => ("LAMBDA_API_KEY", spec.url.as_str()),
-            ("lambda", named) if spec.url.is_empty() => (named, "https://cloud.lambda.ai"),
-            ("lambda", named) => (named, spec.url.as_str()),
-            ("aws", _) => ("AWS_SECRET_ACCESS_KEY", spec.url.as_str()),
-            ("gcp", _) => ("GOOGLE_APPLICATION_CREDENTIALS", spec.url.as_str()),
-            _ => (spec.token_env.as_str(), spec.url.as_str()),
+        let (variable, url) = match ProviderType::of(spec) {
+            Some(kind) => (kind.secret_variable(spec), kind.secret_destination(spec)),
+            None => (spec.token_env.as_str(), spec.url.as_str()),
         };
         self.check(variable, url)?;
         spec.hosts.iter().try_for_each(|host| self.check(&host.bmc_password_env, &host.bmc_url))

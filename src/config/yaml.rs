@@ -4,10 +4,8 @@ use super::{
     document::{Entry, Kind, Node, Value, parse as parse_document},
     error::ConfigError,
     problem::Report,
+    provider_type::ProviderType,
 };
-
-/// The type name of the simulated provider.
-pub const FAKE: &str = "fake";
 
 /// An editable YAML value. Scalars keep their original spelling, so that `1.10` stays `1.10` when
 /// it is written back.
@@ -91,12 +89,12 @@ impl Yaml {
     /// Rewrites each provider of type `fake` as an `http` provider at `url(name)`. Providers for
     /// which `url` returns `None` are unchanged.
     pub fn serve_fake_providers(&mut self, url: impl Fn(&str) -> Option<String>) {
-        let fake = Self::text(FAKE);
+        let fake = Self::text(ProviderType::Fake.name());
         for (name, provider) in self.map_mut("providers").entries_mut() {
             let Some(url) = url(name).filter(|_| provider.get("type") == Some(&fake)) else {
                 continue;
             };
-            provider.set("type", Self::text("http"));
+            provider.set("type", Self::text(ProviderType::Http.name()));
             provider.set("url", Self::text(url));
             for key in ["gpu_count", "token_env", "ca_file"] {
                 provider.remove(key);

@@ -2,6 +2,8 @@
 
 use std::{fmt, str::FromStr};
 
+use navarch_config::ProviderType;
+
 /// A provider type in the configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProviderKind {
@@ -26,13 +28,17 @@ impl ProviderKind {
 
     /// Returns the kind's name, as used in a provider's `type` key.
     pub fn name(self) -> &'static str {
+        self.to_type().name()
+    }
+
+    pub(crate) fn to_type(self) -> ProviderType {
         match self {
-            Self::Fake => "fake",
-            Self::Http => "http",
-            Self::Lambda => "lambda",
-            Self::Gcp => "gcp",
-            Self::Aws => "aws",
-            Self::Custom => "custom",
+            Self::Fake => ProviderType::Fake,
+            Self::Http => ProviderType::Http,
+            Self::Lambda => ProviderType::Lambda,
+            Self::Gcp => ProviderType::Gcp,
+            Self::Aws => ProviderType::Aws,
+            Self::Custom => ProviderType::Custom,
         }
     }
 }
@@ -59,7 +65,7 @@ impl FromStr for ProviderKind {
 #[error(
     "there is no provider type {0:?}; use fake, http, lambda, gcp, aws, static, docker, kubernetes or custom"
 )]
-pub struct UnknownKind(String);
+pub struct UnknownKind(pub(crate) String);
 
 /// Error returned when a cloud has no equivalent of an abstract instance type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -24,50 +24,60 @@ use super::{
 /// sweep assumes the same delay.
 pub const LISTING_LAG: Duration = Duration::from_secs(60);
 
+/// The replica on whose behalf a provider sends requests.
+#[derive(Clone, Copy)]
+pub(crate) struct Caller<'a> {
+    /// The `User-Agent` header, which identifies the replica in the cloud's audit log.
+    pub(crate) user_agent: &'a str,
+    pub(crate) clock: &'a Clock,
+}
+
 /// An HTTP client for a cloud's API.
 pub(super) struct CloudApi {
     client: Client,
     base: Url,
-    caller: String,
+    user_agent: String,
     pub(super) clock: Clock,
 }
 
 impl CloudApi {
-    /// Creates a client for the configured `url`, or for `usual` if none is set. No connection is
+    /// Creates a client for the configured `url`, or for `default_url` if none is set. No connection is
     /// made yet.
     pub(super) fn new(
         spec: &ProviderSpec,
-        usual: &str,
-        (caller, clock): (&str, &Clock),
+        default_url: &str,
+        caller: Caller<'_>,
     ) -> Result<Self, HttpOptionsError> {
-        let url = if spec.url.is_empty() { usual } else { &spec.url };
-        let mut options = HttpOptions::new(url, clock.clone());
-        caller.clone_into(&mut options.caller);
+        let url = if spec.url.is_empty() { default_url } else { &spec.url };
+        let mut options = HttpOptions::new(url, caller.clock.clone());
+        caller.user_agent.clone_into(&mut options.caller);
         options.ca_file = (!spec.ca_file.is_empty()).then(|| PathBuf::from(&spec.ca_file));
         let base = options.base()?;
         let client = options.client(&base)?;
-        Ok(Self { client, base, caller: options.caller, clock: clock.clone() })
+        Ok(Self { client, base, user_agent: options.caller, clock: caller.clock.clone() })
     }
 
     /// Creates a client for an API on a Unix socket.
-    pub(super) fn on_socket(socket: &str, caller: (&str, &Clock)) -> Result<Self, String> {
+    pub(super) fn on_socket(socket: &str, caller: Caller<'_>) -> Result<Self, String> {
         // The host name is ignored on a Unix socket.
-        Self::over(client_on_socket(caller.0, socket)?, "http://localhost", caller)
+        Self::over(client_on_socket(caller.user_agent, socket)?, "http://localhost", caller)
     }
 
     /// Creates a client that verifies the server's certificate according to `trust`.
-    pub(super) fn trusting(
-        url: &str,
-        trust: Trust,
-        caller: (&str, &Clock),
-    ) -> Result<Self, String> {
-        Self::over(navarch_outbound::client(caller.0, trust)?, url, caller)
+    pub(super) fn trusting(url: &str, trust: Trust, caller: Caller<'_>) -> Result<Self, String> {
+        Self::over(navarch_outbound::client(caller.user_agent, trust)?, url, caller)
     }
 
-    fn over(client: Client, url: &str, (caller, clock): (&str, &Clock)) -> Result<Self, String> {
-        let base =
-            HttpOptions::new(url, clock.clone()).base().map_err(|error| error.to_string())?;
-        Ok(Self { client, base, caller: caller.to_owned(), clock: clock.clone() })
+    fn over(client: Client, url: &str, caller: Caller<'_>) -> Result<Self, String> {
+        let base = HttpOptions::new(url, caller.clock.clone())
+            .base()
+            .map_err(|error| error.to_string())?;
+        Ok(Self {
+            client,
+            base,
+            user_agent: caller.user_agent.to_owned(),
+            clock: caller.clock.clone(),
+        })
     }
 
     /// Returns the base URL with the given path segments escaped and appended.
@@ -92,7 +102,7 @@ impl CloudApi {
     /// Adds the leader session to the `User-Agent` header, so that it appears in the cloud's audit
     /// log.
     pub(super) fn with_session(&self, request: RequestBuilder, session: u64) -> RequestBuilder {
-        request.header(USER_AGENT, format!("{} session/{session}", self.caller))
+        request.header(USER_AGENT, format!("{} session/{session}", self.user_agent))
     }
 
     pub(super) async fn send(
@@ -129,14 +139,14 @@ impl<'a> CloudOptions<'a> {
         entries.collect()
     }
 
-    /// Returns the URL of the metadata service if `credentials` is `instance`. `usual` is the
+    /// Returns the URL of the metadata service if `credentials` is `instance`. `default_url` is the
     /// cloud's default URL.
-    pub(super) fn metadata(self, usual: &str) -> Result<Option<Url>, String> {
+    pub(super) fn metadata(self, default_url: &str) -> Result<Option<Url>, String> {
         if self.text("credentials") != "instance" {
             return Ok(None);
         }
         let named = self.text("metadata_url");
-        let url = if named.is_empty() { usual } else { named };
+        let url = if named.is_empty() { default_url } else { named };
         Url::parse(url).map(Some).map_err(|error| format!("metadata_url {url:?}: {error}"))
     }
 

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use navarch_config::ProviderType;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
 
-use super::kind::AnyKind;
+use super::kind::{native_name, type_of};
 
 /// Returns the instance type that a pool configures for one provider, before any name mapping.
 pub fn wanted_type<'a>(pool: &'a PoolSpec, entry: &'a PoolProvider) -> &'a str {
@@ -18,8 +19,8 @@ pub fn instance_type<'a>(
     entry: &'a PoolProvider,
     spec: &ProviderSpec,
 ) -> Result<&'a str, String> {
-    let kind: AnyKind = spec.r#type.parse().map_err(|error| format!("{error}"))?;
-    kind.instance_type(wanted_type(pool, entry)).map_err(|error| error.to_string())
+    let kind = type_of(spec).map_err(|error| error.to_string())?;
+    native_name(kind, wanted_type(pool, entry)).map_err(|error| error.to_string())
 }
 
 /// Suffix that marks an instance type as a spot instance.
@@ -47,18 +48,14 @@ pub fn is_spot(known_type: &str) -> bool {
     known_type.ends_with(SPOT)
 }
 
-fn kind(spec: &ProviderSpec) -> Option<AnyKind> {
-    spec.r#type.parse().ok()
-}
-
 /// Returns whether `zone` can belong to `region` on this provider.
 pub fn is_zone_of(spec: &ProviderSpec, region: &str, zone: &str) -> bool {
-    kind(spec).is_none_or(|kind| kind.is_zone_of(region, zone))
+    ProviderType::of(spec).is_none_or(|kind| kind.is_zone_of(region, zone))
 }
 
 /// Returns whether the provider requires a zone for launches but the pool configures none.
 pub fn lacks_zone(pool: &PoolSpec, spec: &ProviderSpec) -> bool {
-    pool.zones.is_empty() && kind(spec).is_some_and(AnyKind::needs_zone)
+    pool.zones.is_empty() && ProviderType::of(spec).is_some_and(ProviderType::needs_zone)
 }
 
 /// Returns the regions that the pool may use on this provider, in order of preference.
@@ -85,12 +82,12 @@ pub fn drifted<'a>(fleet: &'a FleetState, pool: &PoolSpec) -> Vec<&'a Arc<Instan
         names.is_empty() || names.iter().any(|one| one.is_empty() || one == name)
     };
     let matches_config = |instance: &Instance| {
-        let place = instance.launch_place();
+        let location = instance.launch_place();
         ordered.iter().any(|(provider, types, regions)| {
-            place.provider.as_str() == *provider
-                && types.iter().any(|one| *place.instance_type == **one)
-                && allows(regions, &place.region)
-                && allows(&pool.zones, &place.zone)
+            location.provider.as_str() == *provider
+                && types.iter().any(|one| *location.instance_type == **one)
+                && allows(regions, &location.region)
+                && allows(&pool.zones, &location.zone)
         })
     };
     let machines = fleet.instances_in_pool(&pool.name);

@@ -20,6 +20,7 @@ use super::{
     docker::DockerProvider, gcp::GcpProvider, kubernetes::KubernetesProvider,
     lambda::LambdaProvider, registry::Environment,
 };
+use crate::cloud::Caller;
 
 type Response = (u16, String);
 
@@ -99,7 +100,12 @@ async fn launch_at_google(token_s: u64, later: Vec<Response>) -> Result<Machine,
     let accepted = json(200, &json!({ "name": "op", "status": "RUNNING" }));
     let url = serve([token, accepted].into_iter().chain(later).collect()).await;
     let spec = spec(&url, &[("credentials", "instance"), ("metadata_url", &url)]);
-    let provider = GcpProvider::new(&spec, &environment(), ("test", &Clock::system())).unwrap();
+    let provider = GcpProvider::new(
+        &spec,
+        &environment(),
+        Caller { user_agent: "test", clock: &Clock::system() },
+    )
+    .unwrap();
     launch(&provider, ("", "us-central1-a")).await
 }
 
@@ -144,7 +150,7 @@ async fn failed_google_operation_is_final_only_if_no_instance_exists() {
 #[tokio::test]
 async fn http_408_and_499_are_ambiguous_on_aws_lambda_and_kubernetes() {
     let clock = Clock::system();
-    let caller = ("test", &clock);
+    let caller = Caller { user_agent: "test", clock: &clock };
     let folder = tempfile::tempdir().unwrap();
     for (status, is_ambiguous) in [(400, false), (408, true), (499, true)] {
         let xml = "<Response><Errors><Error><Code>Some</Code></Error></Errors></Response>";
@@ -186,7 +192,8 @@ async fn docker_daemon_exit_after_create_makes_launch_ambiguous() {
         respond(create, json(201, &json!({ "Id": "m" }))).await;
     });
     let spec = spec("", &[("image", "i"), ("socket", socket.to_str().unwrap())]);
-    let provider = DockerProvider::new(&spec, ("test", &Clock::system())).unwrap();
+    let provider =
+        DockerProvider::new(&spec, Caller { user_agent: "test", clock: &Clock::system() }).unwrap();
     let error = launch(&provider, ("", "")).await.unwrap_err();
     assert_eq!(error.conclusion(), RetryAdvice::Ambiguous, "{error}");
 }

@@ -15,9 +15,11 @@
 //! | `lambda`, `aws`, `gcp` | Native cloud APIs |
 //! | `static_hosts` | Existing hosts, managed over SSH |
 //! | `docker`, `kubernetes` | Containers and Pods, with shared code in `container.rs` |
-//! | `kind.rs` | The provider types |
+//! | `kind.rs` | Maps the configured provider types to the catalogue |
 //! | `cloud.rs`, `call_kind.rs` | The shared HTTP client: bounded time and size, no redirects, no proxies |
 //! | `user_data` | The script that new machines run on first boot |
+//! | `join_key` | The credential with which a new machine registers |
+//! | `call_counts`, `timestamp` | Counts of provider calls, and the time formats of cloud APIs |
 //! | `set_up` | Determines which machines the leader sets up over SSH |
 //! | [`fake`] | In-process simulated machines |
 //! | [`CustomProviders`] (`custom.rs`) | Providers from an embedding application, with panic and timeout protection (`guarded.rs`) |

@@ -6,6 +6,7 @@ use std::{
     sync::Arc,
 };
 
+use navarch_config::ProviderType;
 use navarch_host::{Clock, Spawner, panic_message};
 use navarch_proto::fleet::ProviderSpec;
 use secrecy::SecretString;
@@ -14,19 +15,17 @@ use super::{
     CustomProviders, Provider,
     aws::AwsProvider,
     catalogue::{ProviderKind, UnknownKind},
+    cloud::Caller,
     docker::DockerProvider,
     fake::{AgentLauncher, CloudOptions, FakeProvider},
     gcp::GcpProvider,
     guarded::Guarded,
     http::{HttpOptions, HttpOptionsError, HttpProvider},
-    kind::AnyKind,
+    kind::type_of,
     kubernetes::KubernetesProvider,
     lambda::LambdaProvider,
     static_hosts::StaticProvider,
 };
-
-/// Default environment variable for the Lambda API key.
-const LAMBDA_KEY: &str = "LAMBDA_API_KEY";
 
 /// A function that looks up an environment variable.
 pub type Environment = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -130,57 +129,45 @@ pub enum BuildError {
 /// # Errors
 /// Returns a [`BuildError`] that names the provider and how to fix the problem.
 pub fn build(spec: &ProviderSpec, context: &BuildContext) -> Result<Arc<dyn Provider>, BuildError> {
-    let kind: AnyKind = spec
-        .r#type
-        .parse()
+    let kind = type_of(spec)
         .map_err(|source| BuildError::UnknownKind { provider: spec.name.clone(), source })?;
-    match kind {
-        AnyKind::Early(ProviderKind::Http) => build_http(spec, context),
-        AnyKind::Early(ProviderKind::Fake) if !spec.url.is_empty() => build_http(spec, context),
-        AnyKind::Early(ProviderKind::Fake) => build_fake(spec, context),
-        AnyKind::Early(ProviderKind::Custom) => build_custom(spec, context),
-        _ => build_cloud(kind, spec, context)
-            .map_err(|reason| BuildError::Own { provider: spec.name.clone(), reason }),
-    }
+    let user_agent = user_agent(&context.replica);
+    let caller = Caller { user_agent: &user_agent, clock: &context.clock };
+    let environment = &context.environment;
+    let built = match kind {
+        ProviderType::Fake if spec.url.is_empty() => return build_fake(spec, context),
+        ProviderType::Fake | ProviderType::Http => return build_http(spec, context),
+        ProviderType::Custom => return build_custom(spec, context),
+        ProviderType::Lambda => build_lambda(spec, environment, caller).map(shared),
+        ProviderType::Gcp => GcpProvider::new(spec, environment, caller).map(shared),
+        ProviderType::Aws => AwsProvider::new(spec, environment, caller).map(shared),
+        ProviderType::Static => StaticProvider::new(spec, environment, caller).map(shared),
+        ProviderType::Docker => DockerProvider::new(spec, caller).map(shared),
+        ProviderType::Kubernetes => KubernetesProvider::new(spec, environment, caller).map(shared),
+    };
+    built.map_err(|reason| BuildError::Own { provider: spec.name.clone(), reason })
 }
 
-/// Builds a provider that uses a backend's native API.
-fn build_cloud(
-    kind: AnyKind,
+fn shared(provider: impl Provider + 'static) -> Arc<dyn Provider> {
+    Arc::new(provider)
+}
+
+fn build_lambda(
     spec: &ProviderSpec,
-    context: &BuildContext,
-) -> Result<Arc<dyn Provider>, String> {
-    let caller = caller(&context.replica);
-    let caller = (caller.as_str(), &context.clock);
-    Ok(match kind {
-        AnyKind::Static => Arc::new(StaticProvider::new(spec, &context.environment, caller)?),
-        AnyKind::Docker => Arc::new(DockerProvider::new(spec, caller)?),
-        AnyKind::Kubernetes => {
-            Arc::new(KubernetesProvider::new(spec, &context.environment, caller)?)
-        }
-        AnyKind::Early(ProviderKind::Aws) => {
-            Arc::new(AwsProvider::new(spec, &context.environment, caller)?)
-        }
-        AnyKind::Early(ProviderKind::Gcp) => {
-            Arc::new(GcpProvider::new(spec, &context.environment, caller)?)
-        }
-        _ => {
-            let named = spec.api_key_env.as_str();
-            let variable = if named.is_empty() { LAMBDA_KEY } else { named };
-            let key = (context.environment)(variable).filter(|key| !key.is_empty());
-            let key = key.ok_or_else(|| {
-                format!(
-                    "this replica's environment lacks {variable}, the API key; set it and restart the replica"
-                )
-            })?;
-            let provider = LambdaProvider::new(spec, SecretString::from(key), caller);
-            Arc::new(provider.map_err(|error| error.to_string())?)
-        }
-    })
+    environment: &Environment,
+    caller: Caller<'_>,
+) -> Result<LambdaProvider, String> {
+    let variable = ProviderType::Lambda.secret_variable(spec);
+    let key = environment(variable).filter(|key| !key.is_empty()).ok_or_else(|| {
+        format!(
+            "this replica's environment lacks {variable}, the API key; set it and restart the replica"
+        )
+    })?;
+    LambdaProvider::new(spec, SecretString::from(key), caller).map_err(|error| error.to_string())
 }
 
 /// Returns the `User-Agent` value for requests to clouds.
-fn caller(replica: &str) -> String {
+fn user_agent(replica: &str) -> String {
     format!("navarch/{} ({})", env!("CARGO_PKG_VERSION"), header_safe(replica))
 }
 
@@ -189,7 +176,7 @@ fn build_http(
     context: &BuildContext,
 ) -> Result<Arc<dyn Provider>, BuildError> {
     let mut options = HttpOptions::new(spec.url.as_str(), context.clock.clone());
-    options.caller = caller(&context.replica);
+    options.caller = user_agent(&context.replica);
     options.ca_file = (!spec.ca_file.is_empty()).then(|| PathBuf::from(&spec.ca_file));
     if !spec.token_env.is_empty() {
         let token = (context.environment)(&spec.token_env).filter(|token| !token.is_empty());

@@ -1,9 +1,8 @@
 //! Determines which new machines the leader sets up over SSH.
 
+use navarch_config::ProviderType;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{Bootstrap, PoolSpec};
-
-use super::catalogue::ProviderKind;
 
 /// Returns the SSH bootstrap settings for an instance, or `None` if it needs no setup.
 pub fn set_up_of<'a>(fleet: &'a FleetState, instance: &Instance) -> Option<&'a Bootstrap> {
@@ -19,5 +18,5 @@ pub fn set_up(pool: &PoolSpec) -> Option<&Bootstrap> {
 /// Returns whether a provider's machines are simulated and start their agents without setup. Their
 /// IP addresses are made up and may belong to real hosts, so they must not be contacted.
 pub fn boots_agents(fleet: &FleetState, provider: &str) -> bool {
-    fleet.provider_spec(provider).is_some_and(|spec| spec.r#type.parse() == Ok(ProviderKind::Fake))
+    fleet.provider_spec(provider).and_then(ProviderType::of) == Some(ProviderType::Fake)
 }

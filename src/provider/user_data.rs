@@ -3,10 +3,11 @@
 
 use std::{borrow::Cow, fmt::Write as _, sync::Arc};
 
+use navarch_config::ProviderType;
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
 use serde_json::json;
 
-use super::{catalogue::ProviderKind, container, kind::AnyKind, set_up::set_up, static_hosts};
+use super::{container, set_up::set_up, static_hosts};
 use crate::join_key::PLACEHOLDER;
 
 /// The agent's systemd unit, as shipped in the package. Its comments are stripped before use,
@@ -39,17 +40,11 @@ impl Delivery {
     /// Returns the pool's configured delivery method. By default, native providers get generated
     /// user data unless the pool has SSH setup commands, and all other providers get none.
     pub fn of(pool: &PoolSpec, provider: &ProviderSpec) -> Self {
-        let is_cloud = match provider.r#type.parse() {
-            Ok(AnyKind::Early(kind)) => {
-                matches!(kind, ProviderKind::Lambda | ProviderKind::Gcp | ProviderKind::Aws)
-            }
-            Ok(AnyKind::Static | AnyKind::Docker | AnyKind::Kubernetes) => true,
-            Err(_) => false,
-        };
+        let installs_agent = ProviderType::of(provider).is_some_and(ProviderType::installs_agent);
         match pool.agent_delivery.as_str() {
             _ if !pool.user_data.is_empty() => Self::Custom,
             "agent" => Self::Agent,
-            "" if is_cloud && set_up(pool).is_none() => Self::Agent,
+            "" if installs_agent && set_up(pool).is_none() => Self::Agent,
             _ => Self::None,
         }
     }
@@ -73,10 +68,10 @@ pub fn compose(
     group: &GroupAddress,
 ) -> String {
     let servers = (group.servers)();
+    let kind = ProviderType::of(provider);
     // On EC2, the agent reads its node ID from the metadata service. Elsewhere, the node ID is the
     // machine's name, which is the instance ID.
-    let is_aws = provider.r#type == ProviderKind::Aws.name();
-    let node_id = if is_aws { "auto" } else { instance_id };
+    let node_id = if kind == Some(ProviderType::Aws) { "auto" } else { instance_id };
     match Delivery::of(pool, provider) {
         Delivery::None => String::new(),
         Delivery::Custom => {
@@ -92,17 +87,17 @@ pub fn compose(
                 .fold(text, |text, (placeholder, value)| text.replace(placeholder, &value))
         }
         Delivery::Agent => {
-            let notices = match provider.r#type.as_str() {
-                "aws" => " --notices aws",
-                "gcp" => " --notices gcp",
+            let notices = match kind {
+                Some(ProviderType::Aws) => " --notices aws",
+                Some(ProviderType::Gcp) => " --notices gcp",
                 _ => "",
             };
             let files = files(&servers, node_id, notices, (&pool.agent_package, &group.ca));
-            match provider.r#type.parse() {
-                Ok(AnyKind::Docker | AnyKind::Kubernetes) => {
+            match kind {
+                Some(ProviderType::Docker | ProviderType::Kubernetes) => {
                     container::agent(&servers, node_id, &group.ca)
                 }
-                Ok(AnyKind::Static) => static_hosts::agent_script(&files),
+                Some(ProviderType::Static) => static_hosts::agent_script(&files),
                 _ => cloud_config(&files),
             }
         }

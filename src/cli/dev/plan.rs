@@ -5,7 +5,7 @@ use std::{
 };
 
 use navarch_cluster::{TlsFiles, init_tls};
-use navarch_config::{FAKE, Yaml};
+use navarch_config::{ProviderType, Yaml};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
@@ -195,7 +195,7 @@ impl Plan {
         let Some(Yaml::Map(providers)) = base.get("providers") else {
             return Vec::new();
         };
-        let fake = Yaml::text(FAKE);
+        let fake = Yaml::text(ProviderType::Fake.name());
         let Some((name, provider)) =
             providers.iter().find(|(_, provider)| provider.get("type") == Some(&fake))
         else {

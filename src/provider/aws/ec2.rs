@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 
-use navarch_host::Clock;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, Url};
 use serde::de::DeserializeOwned;
@@ -9,7 +8,7 @@ use super::{credentials::Credentials, errors::refused, signature::Signed};
 use crate::{
     ProviderError,
     call_kind::{Kind, quote},
-    cloud::CloudApi,
+    cloud::{Caller, CloudApi},
     http::HttpOptionsError,
 };
 
@@ -41,7 +40,7 @@ impl Ec2 {
         spec: &ProviderSpec,
         regions: &[String],
         credentials: Credentials,
-        caller: (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Self, HttpOptionsError> {
         let api = |region: &String| {
             // Source: "Amazon EC2 service endpoints", AWS general reference.

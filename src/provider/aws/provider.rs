@@ -18,7 +18,7 @@ use super::{
 use crate::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, OrderTerms, Provider,
     ProviderError, Restart, Termination,
-    cloud::{CloudOptions, LISTING_LAG, NotFoundTracker, is_older, merged},
+    cloud::{Caller, CloudOptions, LISTING_LAG, NotFoundTracker, is_older, merged},
     labels,
     registry::Environment,
 };
@@ -57,7 +57,7 @@ impl AwsProvider {
     pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
-        (caller, clock): (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let mut regions = options.list("regions");
@@ -73,10 +73,10 @@ impl AwsProvider {
             return Err("it has no region; set `region: us-east-1` or another one".to_owned());
         }
         let credentials = Credentials::find(options, environment)?;
-        let ec2 = Ec2::new(spec, &regions, credentials, (caller, clock));
+        let ec2 = Ec2::new(spec, &regions, credentials, caller);
         Ok(Self {
             ec2: ec2.map_err(|error| error.to_string())?,
-            clock: clock.clone(),
+            clock: caller.clock.clone(),
             launch: LaunchOptions::new(options),
             prices: options.prices(),
             not_found: NotFoundTracker::new(NOT_FOUND_GRACE),

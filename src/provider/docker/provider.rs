@@ -1,7 +1,6 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use navarch_host::Clock;
 use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -13,7 +12,7 @@ use super::wire::{ContainerDefaults, Inspected, Listed, ca_archive, container};
 use crate::{
     InstanceType, Machine, MachineState, Order, Provider, ProviderError, Restart, Termination,
     call_kind::{Kind, after_acceptance, quote},
-    cloud::{CloudApi, CloudOptions, is_older},
+    cloud::{Caller, CloudApi, CloudOptions, is_older},
     container::{ContainerBoot, offers},
     timestamp::millis,
 };
@@ -49,7 +48,7 @@ struct Refusal {
 }
 
 impl DockerProvider {
-    pub(crate) fn new(spec: &ProviderSpec, caller: (&str, &Clock)) -> Result<Self, String> {
+    pub(crate) fn new(spec: &ProviderSpec, caller: Caller<'_>) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let image = options.text("image").to_owned();
         if image.is_empty() {

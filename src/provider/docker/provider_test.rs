@@ -12,7 +12,8 @@ use serde_json::json;
 
 use super::DockerProvider;
 use crate::{
-    MachineState, Order, OrderSpec, Provider, ProviderError, Restart, Termination, labels,
+    MachineState, Order, OrderSpec, Provider, ProviderError, Restart, Termination, cloud::Caller,
+    labels,
 };
 
 const BUSYBOX: &str = "/bin/busybox";
@@ -62,7 +63,7 @@ fn provider(image: &str) -> DockerProvider {
         options: [("image".to_owned(), image.to_owned())].into(),
         ..ProviderSpec::default()
     };
-    DockerProvider::new(&spec, ("navarch", &Clock::system())).unwrap()
+    DockerProvider::new(&spec, Caller { user_agent: "navarch", clock: &Clock::system() }).unwrap()
 }
 
 fn order(name: &str, cluster: &str) -> Order {

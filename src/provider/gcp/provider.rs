@@ -5,7 +5,6 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_host::Clock;
 use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -25,7 +24,7 @@ use crate::{
     HostFault, InstanceType, Machine, MachineState, Order, OrderTerms, Provider, ProviderError,
     Restart, Termination,
     call_kind::{Kind, after_acceptance},
-    cloud::{CloudApi, CloudOptions, LISTING_LAG, is_older, merged, with_label},
+    cloud::{Caller, CloudApi, CloudOptions, LISTING_LAG, is_older, merged, with_label},
     registry::Environment,
 };
 
@@ -57,7 +56,7 @@ impl GcpProvider {
     pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
-        caller: (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let access = Access::find(options, environment)?;

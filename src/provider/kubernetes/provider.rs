@@ -1,7 +1,6 @@
 use std::{path::Path, time::Duration};
 
 use async_trait::async_trait;
-use navarch_host::Clock;
 use navarch_outbound::kubernetes::{Access, Token};
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -15,7 +14,7 @@ use super::{
 use crate::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination,
     call_kind::{Kind, after_acceptance},
-    cloud::{CloudApi, CloudOptions},
+    cloud::{Caller, CloudApi, CloudOptions},
     container::{ContainerBoot, offers},
     registry::Environment,
 };
@@ -41,7 +40,7 @@ impl KubernetesProvider {
     pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
-        caller: (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let access = match options.text("kubeconfig") {

@@ -22,7 +22,8 @@ use serde_json::{Value, json};
 
 use super::KubernetesProvider;
 use crate::{
-    MachineState, Order, OrderSpec, Provider, ProviderError, Termination, container, labels,
+    MachineState, Order, OrderSpec, Provider, ProviderError, Termination, cloud::Caller, container,
+    labels,
 };
 
 /// Number of Pods that the mock cluster can schedule. The next one stays pending.
@@ -128,7 +129,12 @@ fn provider(kubeconfig: &Path) -> KubernetesProvider {
     let options = options.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let spec = ProviderSpec { options, ..ProviderSpec::default() };
     let environment = Arc::new(|_: &str| None) as _;
-    KubernetesProvider::new(&spec, &environment, ("navarch", &Clock::system())).unwrap()
+    KubernetesProvider::new(
+        &spec,
+        &environment,
+        Caller { user_agent: "navarch", clock: &Clock::system() },
+    )
+    .unwrap()
 }
 
 fn order(name: &str) -> Order {

@@ -5,7 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_host::Clock;
+use navarch_config::LAMBDA_URL;
 use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -21,11 +21,9 @@ use crate::{
     CallRate, InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError,
     Restart, Termination,
     call_kind::Kind,
-    cloud::{CloudApi, CloudOptions, with_label},
+    cloud::{Caller, CloudApi, CloudOptions, with_label},
     http::HttpOptionsError,
 };
-
-const URL: &str = "https://cloud.lambda.ai";
 
 /// Lambda allows one call per second and one launch per 12 s ("Rate limits" in the API
 /// specification). These rates are slightly lower, because calls arrive unevenly.
@@ -46,11 +44,11 @@ impl LambdaProvider {
     pub(crate) fn new(
         spec: &ProviderSpec,
         key: SecretString,
-        caller: (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Self, HttpOptionsError> {
         let options = CloudOptions(spec);
         Ok(Self {
-            api: CloudApi::new(spec, URL, caller)?,
+            api: CloudApi::new(spec, LAMBDA_URL, caller)?,
             key,
             image: options.text("image").to_owned(),
             file_systems: options.list("file_systems"),

@@ -1,4 +1,3 @@
-use navarch_host::Clock;
 use navarch_outbound::Reply;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 use reqwest::{Method, StatusCode, Url};
@@ -9,7 +8,7 @@ use serde_json::json;
 use crate::{
     ProviderError,
     call_kind::{Kind, quote},
-    cloud::CloudApi,
+    cloud::{Caller, CloudApi},
     registry::Environment,
 };
 
@@ -53,7 +52,7 @@ impl ManagementController {
     pub(super) fn new(
         (spec, host): (&ProviderSpec, &StaticHost),
         environment: &Environment,
-        caller: (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Option<Self>, String> {
         if host.bmc_url.is_empty() {
             return Ok(None);

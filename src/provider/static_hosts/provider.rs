@@ -5,7 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, Instant};
+use navarch_host::Instant;
 use navarch_outbound::TransportError;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 
@@ -20,7 +20,7 @@ use crate::{
     InstanceType, Machine, MachineState, Order, OrderSpec, Provider, ProviderError, Restart,
     Termination,
     call_kind::Kind,
-    cloud::{CloudOptions, is_older},
+    cloud::{Caller, CloudOptions, is_older},
     registry::Environment,
 };
 
@@ -49,7 +49,7 @@ impl StaticProvider {
     pub(crate) fn new(
         spec: &ProviderSpec,
         environment: &Environment,
-        caller: (&str, &Clock),
+        caller: Caller<'_>,
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let host = |host: &StaticHost| {
@@ -63,12 +63,12 @@ impl StaticProvider {
             user: if user.is_empty() { "root" } else { user }.to_owned(),
             key: options.text("ssh_private_key_path").to_owned(),
             known_hosts: options.text("ssh_known_hosts_path").to_owned(),
-            clock: caller.1.clone(),
+            clock: caller.clock.clone(),
         };
         let rack = Rack {
             hosts: hosts.map(host).collect::<Result<_, _>>()?,
             ssh,
-            clock: caller.1.clone(),
+            clock: caller.clock.clone(),
             region: spec.region.clone(),
             polled_at: tokio::sync::Mutex::default(),
             session: tokio::sync::Mutex::default(),

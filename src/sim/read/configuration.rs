@@ -1,6 +1,6 @@
 use std::{fs, path::Path};
 
-use navarch_config::{ConfigError, DocumentValue, FAKE, Section, Yaml};
+use navarch_config::{ConfigError, DocumentValue, ProviderType, Section, Yaml};
 use navarch_health::Policy;
 use navarch_proto::fleet::FleetSpec;
 
@@ -48,10 +48,11 @@ fn with_policy(
 /// Returns whether the simulator supports the configuration, and reports each problem.
 fn check(section: &Section<'_>, key: &str, fleet: &FleetSpec) -> bool {
     let mut supported = true;
-    for provider in fleet.providers.iter().filter(|provider| provider.r#type != FAKE) {
+    let fake = Some(ProviderType::Fake);
+    for provider in fleet.providers.iter().filter(|provider| ProviderType::of(provider) != fake) {
         let (name, kind) = (&provider.name, &provider.r#type);
         let message =
-            format!("provider {name} is of type `{kind}`; a simulation supports only `{FAKE}`");
+            format!("provider {name} is of type `{kind}`; a simulation supports only `fake`");
         section.problem(key, message);
         supported = false;
     }

@@ -1,0 +1,299 @@
+//! The provider types, each with a table of its keys, its secret and its requirements for a pool.
+
+use navarch_proto::fleet::ProviderSpec;
+
+/// The default endpoint of the Lambda API.
+pub const LAMBDA_URL: &str = "https://cloud.lambda.ai";
+
+/// The value of a provider's `type` key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProviderType {
+    /// Simulated machines.
+    Fake,
+    /// Any service that implements the HTTP provider protocol.
+    Http,
+    /// Lambda Labs.
+    Lambda,
+    /// Google Cloud.
+    Gcp,
+    /// Amazon Web Services.
+    Aws,
+    /// Existing hosts, managed over SSH.
+    Static,
+    /// Docker containers on the leader's machine.
+    Docker,
+    /// Kubernetes Pods.
+    Kubernetes,
+    /// A provider supplied by an application that embeds the control plane.
+    Custom,
+}
+
+/// The properties of one provider type.
+pub(crate) struct Properties {
+    name: &'static str,
+    /// The keys that the type reads, in addition to those that all types read.
+    pub(crate) keys: &'static [&'static str],
+    pub(crate) required: Option<RequiredKey>,
+    secret: Secret,
+    pub(crate) ssh_keys: SshKeys,
+    pub(crate) location: Location,
+    zones_start_with_region: bool,
+    installs_agent: bool,
+}
+
+/// A key without which a provider's configuration is invalid.
+#[derive(Clone, Copy)]
+pub(crate) enum RequiredKey {
+    Url,
+    Hosts,
+    Image,
+}
+
+/// The environment variable that holds a provider's credential.
+#[derive(Clone, Copy)]
+enum Secret {
+    /// The variable that `token_env` names, if any.
+    Token,
+    /// The variable that `api_key_env` names, or else the default variable.
+    ApiKey { default_variable: &'static str, default_url: &'static str },
+    /// The cloud's standard variable.
+    Fixed(&'static str),
+}
+
+/// The number of named SSH keys that a launch request can have.
+#[derive(Clone, Copy)]
+pub(crate) enum SshKeys {
+    Any,
+    AtMostOne,
+    ExactlyOne,
+}
+
+/// The location that a launch request must specify.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Location {
+    Optional,
+    Region,
+    /// A zone. If a pool configures only a region, one of the region's zones is chosen.
+    Zone,
+}
+
+const DEFAULTS: Properties = Properties {
+    name: "",
+    keys: &[],
+    required: None,
+    secret: Secret::Token,
+    ssh_keys: SshKeys::Any,
+    location: Location::Optional,
+    zones_start_with_region: false,
+    installs_agent: false,
+};
+
+const FAKE: Properties = Properties {
+    name: "fake",
+    keys: &["gpu_count", "url", "token_env", "ca_file", "region", "zone"],
+    ..DEFAULTS
+};
+
+const HTTP: Properties = Properties {
+    name: "http",
+    keys: &["url", "token_env", "ca_file", "region", "zone"],
+    required: Some(RequiredKey::Url),
+    ..DEFAULTS
+};
+
+const LAMBDA: Properties = Properties {
+    name: "lambda",
+    keys: &["api_key_env", "region", "url", "ca_file", "image", "file_systems"],
+    secret: Secret::ApiKey { default_variable: "LAMBDA_API_KEY", default_url: LAMBDA_URL },
+    ssh_keys: SshKeys::ExactlyOne,
+    location: Location::Region,
+    installs_agent: true,
+    ..DEFAULTS
+};
+
+const GCP: Properties = Properties {
+    name: "gcp",
+    keys: &[
+        "project",
+        "zone",
+        "region",
+        "url",
+        "ca_file",
+        "image",
+        "disk_gb",
+        "disk_type",
+        "credentials",
+        "credentials_file",
+        "metadata_url",
+        "network",
+        "subnetwork",
+        "service_account",
+        "prices",
+    ],
+    secret: Secret::Fixed("GOOGLE_APPLICATION_CREDENTIALS"),
+    location: Location::Zone,
+    zones_start_with_region: true,
+    installs_agent: true,
+    ..DEFAULTS
+};
+
+const AWS: Properties = Properties {
+    name: "aws",
+    keys: &[
+        "region",
+        "zone",
+        "regions",
+        "url",
+        "ca_file",
+        "image",
+        "images",
+        "disk_gb",
+        "subnets",
+        "security_groups",
+        "instance_profile",
+        "credentials",
+        "profile",
+        "metadata_url",
+        "prices",
+    ],
+    secret: Secret::Fixed("AWS_SECRET_ACCESS_KEY"),
+    ssh_keys: SshKeys::AtMostOne,
+    zones_start_with_region: true,
+    installs_agent: true,
+    ..DEFAULTS
+};
+
+const STATIC: Properties = Properties {
+    name: "static",
+    keys: &[
+        "hosts",
+        "region",
+        "ca_file",
+        "ssh_user",
+        "ssh_private_key_path",
+        "ssh_known_hosts_path",
+        "wipe_command",
+    ],
+    required: Some(RequiredKey::Hosts),
+    installs_agent: true,
+    ..DEFAULTS
+};
+
+const DOCKER: Properties = Properties {
+    name: "docker",
+    keys: &["image", "network", "socket", "gpus", "gpu_count", "region", "zone"],
+    required: Some(RequiredKey::Image),
+    installs_agent: true,
+    ..DEFAULTS
+};
+
+const KUBERNETES: Properties = Properties {
+    name: "kubernetes",
+    keys: &[
+        "image",
+        "kubeconfig",
+        "context",
+        "namespace",
+        "kind",
+        "node_selectors",
+        "schedule_timeout",
+        "gpus",
+        "gpu_count",
+        "region",
+        "zone",
+        "prices",
+    ],
+    required: Some(RequiredKey::Image),
+    installs_agent: true,
+    ..DEFAULTS
+};
+
+const CUSTOM: Properties = Properties {
+    name: "custom",
+    keys: &["gpu_count", "url", "api_key_env", "token_env", "ca_file", "project", "region", "zone"],
+    ..DEFAULTS
+};
+
+impl ProviderType {
+    /// All provider types, in the order in which messages list them.
+    pub(crate) const ALL: [Self; 9] = [
+        Self::Fake,
+        Self::Http,
+        Self::Lambda,
+        Self::Gcp,
+        Self::Aws,
+        Self::Static,
+        Self::Docker,
+        Self::Kubernetes,
+        Self::Custom,
+    ];
+
+    pub(crate) fn properties(self) -> &'static Properties {
+        match self {
+            Self::Fake => &FAKE,
+            Self::Http => &HTTP,
+            Self::Lambda => &LAMBDA,
+            Self::Gcp => &GCP,
+            Self::Aws => &AWS,
+            Self::Static => &STATIC,
+            Self::Docker => &DOCKER,
+            Self::Kubernetes => &KUBERNETES,
+            Self::Custom => &CUSTOM,
+        }
+    }
+
+    /// Returns the type of a provider, or `None` if this binary does not know the type.
+    pub fn of(spec: &ProviderSpec) -> Option<Self> {
+        Self::from_name(&spec.r#type)
+    }
+
+    pub(crate) fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|kind| kind.name() == name)
+    }
+
+    /// Returns the name under which the type is configured and stored.
+    pub fn name(self) -> &'static str {
+        self.properties().name
+    }
+
+    /// Returns the environment variable that holds the provider's credential, or an empty string
+    /// if there is none.
+    pub fn secret_variable(self, spec: &ProviderSpec) -> &str {
+        match self.properties().secret {
+            Secret::Token => &spec.token_env,
+            Secret::ApiKey { default_variable, .. } if spec.api_key_env.is_empty() => {
+                default_variable
+            }
+            Secret::ApiKey { .. } => &spec.api_key_env,
+            Secret::Fixed(variable) => variable,
+        }
+    }
+
+    /// Returns the URL that `server.secrets` must allow for the credential. It is empty if a
+    /// cloud's default credential goes to its default endpoint.
+    pub(crate) fn secret_destination(self, spec: &ProviderSpec) -> &str {
+        match self.properties().secret {
+            Secret::ApiKey { default_url, .. }
+                if spec.url.is_empty() && !spec.api_key_env.is_empty() =>
+            {
+                default_url
+            }
+            _ => &spec.url,
+        }
+    }
+
+    /// Returns whether `zone` can belong to `region`.
+    pub fn is_zone_of(self, region: &str, zone: &str) -> bool {
+        !self.properties().zones_start_with_region || zone.starts_with(region)
+    }
+
+    /// Returns whether launch requests must specify a zone.
+    pub fn needs_zone(self) -> bool {
+        self.properties().location == Location::Zone
+    }
+
+    /// Returns whether new machines get user data that installs the agent by default.
+    pub fn installs_agent(self) -> bool {
+        self.properties().installs_agent
+    }
+}
