@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use navarch_client::{
-    CallError, CallOptions, Failure,
+    Backoff, CallError, CallOptions, Failure,
     rpc::{AckCommand, PollCommands},
 };
 use navarch_proto::api::{
@@ -9,7 +9,6 @@ use navarch_proto::api::{
 };
 
 use super::{
-    backoff::RetryBackoff,
     command_history::{CommandHistory, CommandStatus, Outcome},
     repair,
     shared::Shared,
@@ -30,25 +29,25 @@ const SHUTDOWN_GRACE: Duration = Duration::from_millis(1_500);
 
 /// Polls for commands and executes them sequentially, in delivery order, until the agent stops.
 pub(super) async fn run(shared: &Shared, mut history: CommandHistory) {
-    let mut idle = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
-    let mut failing = RetryBackoff::new(FAILURE_BACKOFF_RANGE.0, FAILURE_BACKOFF_RANGE.1);
+    let mut idle = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
+    let mut failing = Backoff::new(FAILURE_BACKOFF_RANGE.0, FAILURE_BACKOFF_RANGE.1);
     loop {
         let started = shared.clock.now();
         let Some(polled) = shared.until_stopped(poll(shared)).await else {
             return;
         };
         let pause = match polled {
-            None => Some(failing.failed(rand::random())),
+            None => Some(failing.next_delay(rand::random())),
             Some(commands) => {
-                failing.succeeded();
+                failing.reset();
                 let useful = match commands.is_empty() {
                     true => shared.clock.now().since(started) >= MIN_POLL_DURATION,
                     false => execute_all(shared, &mut history, commands).await,
                 };
                 if useful {
-                    idle.succeeded()
+                    idle.reset()
                 }
-                (!useful).then(|| idle.failed(rand::random()))
+                (!useful).then(|| idle.next_delay(rand::random()))
             }
         };
         if let Some(pause) = pause {

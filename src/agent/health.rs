@@ -1,12 +1,11 @@
 use std::time::Duration;
 
-use navarch_client::{CallError, CallOptions, rpc::ReportHealth};
+use navarch_client::{Backoff, CallError, CallOptions, rpc::ReportHealth};
 use navarch_host::Instant;
 use navarch_proto::api::{HealthCheckResult, HealthEvent, ReportHealthRequest};
 use tonic::Code;
 
 use super::{
-    backoff::RetryBackoff,
     checks::check_all,
     outbox::Batch,
     shared::{Shared, jittered},
@@ -30,7 +29,7 @@ struct Reporter {
     due: Instant,
     /// Earliest time at which a failed event report is retried.
     not_before: Instant,
-    backoff: RetryBackoff,
+    backoff: Backoff,
     first: bool,
 }
 
@@ -38,7 +37,7 @@ struct Reporter {
 /// after they occur.
 pub(super) async fn run(shared: &Shared) {
     let now = shared.clock.now();
-    let backoff = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
+    let backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
     let mut reporter = Reporter { due: now, not_before: now, backoff, first: true };
     while shared.until_stopped(reporter.next(shared)).await.is_some() {}
 }
@@ -53,10 +52,10 @@ impl Reporter {
             let delivered = report_events(shared).await;
             self.not_before = match delivered {
                 true => {
-                    self.backoff.succeeded();
+                    self.backoff.reset();
                     shared.clock.now()
                 }
-                false => shared.clock.now() + self.backoff.failed(rand::random()),
+                false => shared.clock.now() + self.backoff.next_delay(rand::random()),
             };
         }
         if checks_due {

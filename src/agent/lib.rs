@@ -7,7 +7,7 @@
 //! | [`AgentConfig`], [`Diagnostic`] | The node's identity and the allowed diagnostics |
 //! | `credential`, `secret_files`, `renewal` | Authentication: a token, then a per-node secret that rotates daily |
 //! | `registration` | Registers, and re-registers (rate-limited) if the registration is lost or outdated |
-//! | [`heartbeat`], `backoff` | Heartbeats at the interval that the group sets, and retry backoff |
+//! | [`heartbeat`] | Heartbeats at the interval that the group sets |
 //! | `collector` | Moves GPU events into the outbox |
 //! | `health`, `checks` | Reports health events and, separately, the configured health checks |
 //! | `driver_report` | Encodes the GPU driver's state in check results |
@@ -27,7 +27,6 @@
 //! driver calls, kernel log reads, outbox writes) runs on dedicated threads, so that a hang is
 //! reported and does not stop heartbeats.
 
-mod backoff;
 mod checks;
 mod collector;
 mod command_history;

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch_client::{Answer, CallError, CallOptions, rpc::RegisterNode};
+use navarch_client::{Answer, Backoff, CallError, CallOptions, rpc::RegisterNode};
 use navarch_fleet::{REPAIR_WAIT_LABEL, limits::MAX_LABELS};
 use navarch_host::Instant;
 use navarch_proto::api::{GpuInfo, NodeMetadata, RegisterNodeRequest, RegisterNodeResponse};
@@ -9,7 +9,6 @@ use tonic::Code;
 
 use super::{
     AgentError,
-    backoff::RetryBackoff,
     shared::{Settings, Shared, jittered},
     system::{self, System},
 };
@@ -45,7 +44,7 @@ pub(super) struct Registered {
 
 /// Registers the node for the first time; returns early when the agent stops.
 pub(super) async fn first(shared: &Shared) -> Result<Registered, AgentError> {
-    let mut backoff = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
+    let mut backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
     while let Some(result) = shared.until_stopped(register(shared, &[])).await {
         match result {
             Ok(registered) => return Ok(registered),
@@ -75,7 +74,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
         // An update keeps the inventory: a GPU that has failed since must stay on record for its
         // repair or quarantine.
         let gpus = if is_forgotten { Vec::new() } else { std::mem::take(&mut registered.gpus) };
-        let mut backoff = RetryBackoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
+        let mut backoff = Backoff::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1);
         registered = loop {
             match shared.until_stopped(register(shared, &gpus)).await {
                 Some(Ok(registered)) => break registered,
@@ -114,8 +113,8 @@ async fn wait_for_turn(shared: &Shared, last: Instant) -> bool {
     shared.pause(interval.saturating_sub(since).max(wait)).await
 }
 
-async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut RetryBackoff) {
-    let wait = backoff.failed(rand::random());
+async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut Backoff) {
+    let wait = backoff.next_delay(rand::random());
     tracing::warn!(node = shared.config.node_id, error = %failure, ?wait, "registration failed");
     shared.pause(wait).await;
 }

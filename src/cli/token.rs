@@ -9,6 +9,7 @@ use std::{
 use clap::{Args, Subcommand, ValueEnum};
 use navarch_client::rpc::{CreateToken, ListTokens, RevokeToken, RotateToken, WhoAmI};
 use navarch_fleet::role_word;
+use navarch_host::hex;
 use navarch_proto::api::{self, TokenRole};
 
 use super::{
@@ -309,8 +310,4 @@ fn parse_lifetime(text: &str) -> Result<Lifetime, String> {
         "never" => Ok(Lifetime::Never),
         _ => duration::parse_positive(text).map(Lifetime::For),
     }
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,31 +1,67 @@
 use std::time::Duration;
 
-/// Minimum delay between two rounds over all replicas.
-const SHORTEST: Duration = Duration::from_millis(50);
-/// Initial upper bound of the delay.
-const FIRST_BOUND: Duration = Duration::from_millis(100);
-/// Maximum delay between two rounds over all replicas.
-const LONGEST: Duration = Duration::from_millis(800);
+/// The lower bound of the delays of a [`Backoff`].
+#[derive(Clone, Copy, Debug)]
+pub enum MinDelay {
+    /// The same duration for every delay.
+    Fixed(Duration),
+    /// A percentage of the current upper bound.
+    Percent(u32),
+}
 
-/// Backoff between retry rounds. Each delay is random, between 50 ms and a bound that doubles from
-/// 100 ms to 800 ms.
-pub(super) struct Backoff {
-    rounds: u32,
-    rounds_per_step: u32,
+/// Exponential backoff with jitter. The jitter keeps clients that lost the group at the same time
+/// from retrying at the same time.
+#[derive(Clone, Copy, Debug)]
+pub struct Backoff {
+    first: Duration,
+    longest: Duration,
+    min_delay: MinDelay,
+    failures_per_doubling: u32,
+    failures: u32,
 }
 
 impl Backoff {
-    /// Creates a backoff whose bound doubles every `rounds_per_step` rounds (at least 1).
-    pub(super) fn new(rounds_per_step: u32) -> Self {
-        Self { rounds: 0, rounds_per_step: rounds_per_step.max(1) }
+    /// Creates a backoff whose upper bound starts at `first` and doubles up to `longest`. Each
+    /// delay is at least 10% of the current bound.
+    pub fn new(first: Duration, longest: Duration) -> Self {
+        Self {
+            first,
+            longest,
+            min_delay: MinDelay::Percent(10),
+            failures_per_doubling: 1,
+            failures: 0,
+        }
     }
 
-    /// Returns the next delay. `chance` is uniformly distributed between 0 and 1.
-    pub(super) fn next(&mut self, chance: f64) -> Duration {
-        let doublings = (self.rounds / self.rounds_per_step).min(8);
-        let bound = FIRST_BOUND.saturating_mul(1 << doublings).min(LONGEST);
-        self.rounds = self.rounds.saturating_add(1);
-        SHORTEST + (bound - SHORTEST).mul_f64(chance)
+    /// Creates the backoff between two rounds over all replicas. Each delay is between 50 ms and a
+    /// bound that doubles from 100 ms to 800 ms, every `rounds_per_step` rounds (at least 1).
+    pub(crate) fn between_rounds(rounds_per_step: u32) -> Self {
+        let backoff = Self::new(Duration::from_millis(100), Duration::from_millis(800))
+            .with_min_delay(MinDelay::Fixed(Duration::from_millis(50)));
+        Self { failures_per_doubling: rounds_per_step.max(1), ..backoff }
+    }
+
+    /// Sets the lower bound of the delays.
+    pub fn with_min_delay(self, min_delay: MinDelay) -> Self {
+        Self { min_delay, ..self }
+    }
+
+    /// Resets the upper bound to its initial value.
+    pub fn reset(&mut self) {
+        self.failures = 0;
+    }
+
+    /// Records a failure and returns the delay before the next attempt. `random` is uniformly
+    /// distributed between 0 and 1.
+    pub fn next_delay(&mut self, random: f64) -> Duration {
+        let doublings = (self.failures / self.failures_per_doubling).min(16);
+        self.failures = self.failures.saturating_add(1);
+        let max = self.first.saturating_mul(1 << doublings).min(self.longest);
+        let min = match self.min_delay {
+            MinDelay::Fixed(min) => min,
+            MinDelay::Percent(percent) => max / 100 * percent,
+        };
+        min + max.saturating_sub(min).mul_f64(random)
     }
 }
 
@@ -35,15 +71,27 @@ mod tests {
 
     #[test]
     fn backoff_delays_stay_between_50_and_800_ms() {
-        for (rounds_per_step, chance, expected) in [
+        for (rounds_per_step, random, expected) in [
             (1, 0.0, [50, 50, 50, 50, 50]),
             (1, 1.0, [100, 200, 400, 800, 800]),
             (1, 0.5, [75, 125, 225, 425, 425]),
             (2, 1.0, [100, 100, 200, 200, 400]),
         ] {
-            let mut backoff = Backoff::new(rounds_per_step);
-            let pauses = expected.map(|_| backoff.next(chance).as_millis());
+            let mut backoff = Backoff::between_rounds(rounds_per_step);
+            let pauses = expected.map(|_| backoff.next_delay(random).as_millis());
             assert_eq!(pauses, expected);
         }
+    }
+
+    #[test]
+    fn backoff_doubles_up_to_maximum_and_resets_on_success() {
+        let second = Duration::from_secs(1);
+        let mut backoff = Backoff::new(second, second * 5);
+        let bounds = [1_000, 2_000, 4_000, 5_000, 5_000];
+        for bound in bounds {
+            assert_eq!(backoff.next_delay(1.0).as_millis(), bound);
+        }
+        backoff.reset();
+        assert_eq!(backoff.next_delay(0.0).as_millis(), 100);
     }
 }

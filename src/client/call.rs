@@ -227,7 +227,7 @@ impl<'a> Call<'a> {
     async fn pause(&mut self) -> Result<(), CallError> {
         self.rounds = self.rounds.saturating_add(1);
         let clock = &self.inner.dialler.clock;
-        let pause = self.backoff.next(rand::random());
+        let pause = self.backoff.next_delay(rand::random());
         clock.sleep_until(self.deadline.min(clock.now() + pause)).await;
         let now = clock.now();
         if now >= self.deadline {

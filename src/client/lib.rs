@@ -37,6 +37,8 @@ mod slot;
 mod tls;
 
 pub use answer::Answer;
+#[doc(hidden)]
+pub use backoff::{Backoff, MinDelay};
 pub use balancing::Client;
 pub use error::{CallError, ClientError, Failure};
 pub use options::{Balance, CallOptions, ClientOptions};

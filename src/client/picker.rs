@@ -92,7 +92,7 @@ impl Picker {
     /// Returns the backoff between a call's rounds. Non-sticky clients are few and retry quickly to
     /// find a new leader. Agents back off sooner, to avoid a retry storm.
     pub(super) fn backoff(&self) -> Backoff {
-        Backoff::new(match self.balance {
+        Backoff::between_rounds(match self.balance {
             Balance::EachCall => 4,
             Balance::Sticky => 1,
         })

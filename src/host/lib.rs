@@ -21,8 +21,10 @@ mod deep_stack;
 mod environment;
 mod fake_clock;
 mod guard;
+mod hex;
 mod instant;
 mod network;
+mod open_files;
 pub mod planted;
 mod program;
 mod shared_rng;
@@ -40,6 +42,9 @@ pub use program::{ProgramEnd, run_program, run_program_on};
 pub use shared_rng::SharedRng;
 pub use spawner::{Spawner, SystemSpawner, TaskHandle};
 pub use unvectored::Unvectored;
+
+#[doc(hidden)]
+pub use self::{hex::hex, open_files::raise_open_files};
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]
 pub use self::{guard::Mishap, instant::Moment, network::Port, shared_rng::Chance};

@@ -1,22 +1,10 @@
 //! The limit on client connections to a replica.
 
 use navarch_store::FleetStore;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{Resource, getrlimit};
 
 /// File descriptors reserved for the log, snapshots, peers, providers and SSH.
 const RESERVED_FILES: usize = 1_000;
-
-/// Raises the soft limit of open files to the hard limit, because each client needs a descriptor
-/// and the usual soft limit is 1,024.
-pub(super) fn raise_open_files() {
-    let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    if limit.current != limit.maximum
-        && let Err(error) = setrlimit(Resource::Nofile, raised)
-    {
-        tracing::warn!(%error, "failed to raise the limit of open files");
-    }
-}
 
 /// Returns a function that computes the current connection limit. It rereads the limit of open
 /// files on each call, so `prlimit` works without a restart.

@@ -123,7 +123,9 @@ impl Server {
         }
         let autoscalers = options.plugins.autoscalers()?;
         options.plugins.metrics()?;
-        connection_limit::raise_open_files();
+        if let Err(error) = navarch_host::raise_open_files() {
+            tracing::warn!(%error, "failed to raise the limit of open files");
+        }
         let mut host = options.host.take().unwrap_or_else(Host::system);
         if let Some(clock) = options.plugins.clock.clone() {
             host.clock = clock;

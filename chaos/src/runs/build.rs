@@ -45,7 +45,7 @@ fn hash_of(program: &Path) -> String {
     if bytes.is_empty() {
         return String::new();
     }
-    let hash = Sha256::digest(&bytes).iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let hash = navarch_host::hex(&Sha256::digest(&bytes));
     hash.chars().take(DIGITS).collect()
 }
 

@@ -102,7 +102,7 @@ fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
 /// Computes the state hash on a separate thread, because it reads the whole state.
 async fn state_hash(api: &Api, view: &View) -> String {
     let view = view.clone();
-    match api.spawner.on_thread("state-hash", move || hex(&view.fleet.hash())) {
+    match api.spawner.on_thread("state-hash", move || navarch_host::hex(&view.fleet.hash())) {
         Ok(hash) => hash.await.unwrap_or_default(),
         Err(_) => String::new(),
     }
@@ -123,13 +123,4 @@ fn instances_by_state(view: &View) -> HashMap<String, u32> {
             1;
     }
     counts
-}
-
-fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }

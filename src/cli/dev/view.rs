@@ -1,10 +1,10 @@
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::collections::{BTreeMap, VecDeque};
+
+use navarch_config::format_millis;
 
 use super::child::ProcessEvent;
 use crate::{
+    duration::millis,
     output::Screen,
     overview::{Overview, counts, redundancy_line},
 };
@@ -146,7 +146,7 @@ pub(super) fn event_line(event: &ProcessEvent) -> String {
         ProcessEvent::Started { name, pid } => format!("{name} started (pid {pid})"),
         ProcessEvent::StartFailed { name, reason } => format!("{name} cannot be started: {reason}"),
         ProcessEvent::Exited { name, how, restart: Some(wait) } => {
-            format!("{name} {how}; restarting in {}", seconds(*wait))
+            format!("{name} {how}; restarting in {}", format_millis(millis(*wait)))
         }
         ProcessEvent::Exited { name, how, restart: None } => {
             format!("{name} {how}; not restarting (--restart-after 0)")
@@ -154,12 +154,10 @@ pub(super) fn event_line(event: &ProcessEvent) -> String {
     }
 }
 
-fn seconds(duration: Duration) -> String {
-    format!("{duration:?}")
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use navarch_proto::api;
 
     use super::*;

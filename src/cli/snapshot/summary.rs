@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use navarch_cluster::{SnapshotInfo, SnapshotReplica};
 use navarch_fleet::{FleetState, LogTime};
+use navarch_host::hex;
 use navarch_proto::api::{InstanceState, PoolInfo};
 use serde_json::{Value, json};
 
@@ -161,8 +162,4 @@ fn counts(counts: &BTreeMap<&'static str, u32>, prefix: &str) -> String {
     let parts: Vec<_> =
         counts.iter().map(|(name, count)| format!("{count} {}", short(name, prefix))).collect();
     format!("{} ({})", total(counts), parts.join(", "))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use navarch_client::{Answer, CallError, CallOptions, Rpc, rpc};
+use navarch_client::{Answer, Backoff, CallError, CallOptions, MinDelay, Rpc, rpc};
 use navarch_proto::api;
 use navarch_provider::{Machine, labels};
 use tonic::Code;
@@ -78,7 +78,7 @@ async fn register(
     boot: u64,
     secret: &[u8],
 ) -> api::NodeConfig {
-    let mut backoff = Backoff::default();
+    let mut backoff = new_backoff();
     let mut shared = authenticated;
     loop {
         let request = readings::registration(machine, &shared.options.provider, boot);
@@ -103,7 +103,7 @@ async fn register(
             }
             Err(error) => tracing::debug!(node = machine.id, %error, "cannot register"),
         }
-        backoff.wait(shared).await;
+        shared.clock.sleep(backoff.next_delay(rand::random())).await;
     }
 }
 
@@ -177,15 +177,15 @@ async fn process(
     machine: &Machine,
     executor: &mut CommandExecutor,
 ) -> NotRegistered {
-    let mut backoff = Backoff::default();
+    let mut backoff = new_backoff();
     loop {
         match poll(shared, machine).await {
             Ok(commands) => {
-                backoff = Backoff::default();
+                backoff = new_backoff();
                 for command in commands {
                     if acknowledge(shared, machine, executor, &command).await.is_err() {
                         // An unacknowledged command stays queued and is redelivered.
-                        backoff.wait(shared).await;
+                        shared.clock.sleep(backoff.next_delay(rand::random())).await;
                     }
                 }
             }
@@ -194,7 +194,7 @@ async fn process(
             }
             Err(error) => {
                 tracing::debug!(node = machine.id, %error, "cannot poll");
-                backoff.wait(shared).await;
+                shared.clock.sleep(backoff.next_delay(rand::random())).await;
             }
         }
     }
@@ -254,16 +254,6 @@ fn interval(seconds: i32) -> Duration {
     Duration::from_secs(u64::try_from(seconds.max(1)).unwrap_or(1))
 }
 
-/// Exponential backoff with jitter.
-#[derive(Default)]
-struct Backoff {
-    failures: u32,
-}
-
-impl Backoff {
-    async fn wait(&mut self, shared: &Shared) {
-        let longest = SHORTEST_PAUSE.saturating_mul(1 << self.failures.min(10)).min(LONGEST_PAUSE);
-        self.failures += 1;
-        shared.clock.sleep(longest.mul_f64(rand::random_range(0.5..=1.0))).await;
-    }
+fn new_backoff() -> Backoff {
+    Backoff::new(SHORTEST_PAUSE, LONGEST_PAUSE).with_min_delay(MinDelay::Percent(50))
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use jiff::Timestamp;
+use navarch_host::hex;
 use reqwest::{
     Url,
     header::{HeaderMap, HeaderName, HeaderValue, InvalidHeaderValue},
@@ -117,13 +118,6 @@ pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool
 
 fn hash(text: &str) -> String {
     hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

@@ -99,7 +99,7 @@ pub async fn silence(
     group: GroupOptions,
     options: SilenceOptions,
 ) -> Result<SilenceReport, ChaosError> {
-    network::raise_open_files()?;
+    navarch_host::raise_open_files().map_err(ChaosError::system("raise the open file limit"))?;
     let group = Group::start(host, prepared(group, options)).await?;
     let client = group.client()?;
     let network = Arc::new(AgentNetwork::default());

@@ -11,19 +11,8 @@ use std::{
 
 use futures::future::BoxFuture;
 use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
-
-use crate::error::ChaosError;
-
-/// Raises the open file limit to its maximum, because each connection needs a descriptor and the
-/// usual soft limit is 1,024.
-pub(super) fn raise_open_files() -> Result<(), ChaosError> {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
-    raised.map_err(io::Error::from).map_err(ChaosError::system("raise the open file limit"))
-}
 
 /// The agents' network. While it is cut, open connections are reset and new ones fail.
 ///
