@@ -182,11 +182,11 @@ async fn diagnose(shared: &Shared, command: &NodeCommand, elapsed: Duration) -> 
     }
     match allowed.get(name) {
         Some(program) if let Some(action) = repair::of(command) => {
-            Box::pin(repair::make(shared, command, (action, program), elapsed)).await
+            Box::pin(repair::execute(shared, command, action, program, elapsed)).await
         }
         Some(diagnostic) => {
             let limit = shared.config.diagnostic_timeout;
-            diagnostic.run(name, (&shared.clock, limit), &command.command_id).await
+            diagnostic.run(name, &shared.clock, limit, &command.command_id).await
         }
         None => {
             let names: Vec<_> = allowed.keys().map(String::as_str).collect();

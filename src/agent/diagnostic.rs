@@ -60,14 +60,14 @@ impl Diagnostic {
     pub(super) async fn run(
         &self,
         name: &str,
-        (clock, limit): (&Clock, Duration),
+        clock: &Clock,
+        limit: Duration,
         command_id: &str,
     ) -> Outcome {
         if diagnostic_socket::is_socket(&self.program) {
             let words: Vec<_> =
                 std::iter::once(name).chain(self.arguments.iter().map(String::as_str)).collect();
-            return diagnostic_socket::request(&self.program, &words.join(" "), (clock, limit))
-                .await;
+            return diagnostic_socket::request(&self.program, &words.join(" "), clock, limit).await;
         }
         let kept = KEPT_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         let mut command = Command::new(&self.program);
@@ -125,7 +125,7 @@ mod tests {
             program: PathBuf::from("/bin/sh"),
             arguments: vec!["-c".to_owned(), script.to_owned()],
         };
-        diagnostic.run("shell", (&Clock::system(), limit), "command-7").await
+        diagnostic.run("shell", &Clock::system(), limit, "command-7").await
     }
 
     const LONG: Duration = Duration::from_secs(30);

@@ -19,11 +19,7 @@ pub(super) fn is_socket(path: &Path) -> bool {
 
 /// Sends a one-line request and reads the response until EOF. The response is text whose last line
 /// is `exit STATUS`.
-pub(super) async fn request(
-    path: &Path,
-    line: &str,
-    (clock, limit): (&Clock, Duration),
-) -> Outcome {
+pub(super) async fn request(path: &Path, line: &str, clock: &Clock, limit: Duration) -> Outcome {
     let shown = path.display();
     match clock.timeout(limit, exchange(path, line)).await {
         Ok(Ok(answer)) => outcome(&answer),

@@ -82,7 +82,7 @@ impl Reporter {
 async fn report_events(shared: &Shared) -> bool {
     let Some(batch) = shared.outbox.batch(MAX_BATCH) else { return true };
     let events = batch.events.clone();
-    match report(shared, (Vec::new(), events), Some(batch.request_id.clone())).await {
+    match report(shared, Vec::new(), events, Some(batch.request_id.clone())).await {
         Ok(()) => {
             shared.outbox.acknowledged(&batch);
             true
@@ -104,13 +104,14 @@ async fn report_checks(shared: &Shared) {
     let results = check_all(shared, &shared.settings()).await;
     if !results.is_empty() {
         // Do not retry a failed report, because the next check results supersede it.
-        let _ = report(shared, (results, Vec::new()), None).await;
+        let _ = report(shared, results, Vec::new(), None).await;
     }
 }
 
 async fn report(
     shared: &Shared,
-    (results, events): (Vec<HealthCheckResult>, Vec<HealthEvent>),
+    results: Vec<HealthCheckResult>,
+    events: Vec<HealthEvent>,
     request_id: Option<String>,
 ) -> Result<(), CallError> {
     let registrations = shared.settings().registrations;

@@ -28,10 +28,8 @@ const REGISTRATION_CHECK_DELAY: Duration = Duration::from_secs(10);
 /// Sends heartbeats until the agent stops.
 pub(super) async fn run(shared: &Shared) {
     let mut system = System::new(shared.config.proc_dir.clone());
-    let send_heartbeat = |failures| {
-        let usage = (system.cpu_percent(), system.memory_percent());
-        send_heartbeat(shared, usage, failures)
-    };
+    let send_heartbeat =
+        |failures| send_heartbeat(shared, system.cpu_percent(), system.memory_percent(), failures);
     run_schedule(shared, send_heartbeat).await;
 }
 
@@ -77,15 +75,15 @@ async fn run_schedule<F: Future<Output = bool>>(
 
 /// Returns the delay before the next heartbeat. After a failure, the interval is jittered by 25% in
 /// either direction, so that nodes that failed together spread out at the same average rate.
-/// `chance` is uniformly distributed between 0 and 1.
-pub fn next_heartbeat_delay(interval: Duration, failed: bool, chance: f64) -> Duration {
-    if failed { interval.mul_f64(0.75 + 0.5 * chance) } else { interval }
+/// `random` is uniformly distributed between 0 and 1.
+pub fn next_heartbeat_delay(interval: Duration, failed: bool, random: f64) -> Duration {
+    if failed { interval.mul_f64(0.75 + 0.5 * random) } else { interval }
 }
 
 /// The old name of [`next_heartbeat_delay`].
 #[deprecated(since = "0.3.0", note = "renamed to `next_heartbeat_delay`")]
-pub fn after_beat(interval: Duration, failed: bool, chance: f64) -> Duration {
-    next_heartbeat_delay(interval, failed, chance)
+pub fn after_beat(interval: Duration, failed: bool, random: f64) -> Duration {
+    next_heartbeat_delay(interval, failed, random)
 }
 
 /// Returns the heartbeat timeout per replica. A replica whose machine is down never responds, so
@@ -98,7 +96,7 @@ fn longest_try(failures: u32) -> Duration {
 
 /// Sends one heartbeat and returns whether the group responded. `failures` is the number of
 /// consecutive failures so far.
-async fn send_heartbeat(shared: &Shared, (cpu, memory): (f64, f64), failures: u32) -> bool {
+async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -> bool {
     let settings = shared.settings();
     let has_no_driver = shared.probe.source().driver_fault().is_some();
     let gpu_metrics = match shared.is_resetting_gpus() || has_no_driver {

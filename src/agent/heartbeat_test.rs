@@ -80,7 +80,8 @@ fn node_in(network: Arc<dyn Network>, clock: &Clock, stop: &CancellationToken) -
 
 /// Runs `work` while advancing the fake clock by `duration`, and then cancels it.
 async fn over<F: Future>(
-    (fake, stop): (&FakeClock, &CancellationToken),
+    fake: &FakeClock,
+    stop: &CancellationToken,
     duration: Duration,
     work: F,
 ) -> F::Output {
@@ -128,7 +129,7 @@ async fn heartbeats_follow_configured_interval_and_skip_missed_ones() {
             _ => true,
         }
     };
-    over((&fake, &stop), Duration::from_secs(200), run_schedule(shared, send_heartbeat)).await;
+    over(&fake, &stop, Duration::from_secs(200), run_schedule(shared, send_heartbeat)).await;
     let heartbeats = heartbeats.take();
     let failures: Vec<u32> = heartbeats.iter().map(|(_, failures)| *failures).collect();
     assert_eq!(failures, [0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0], "{heartbeats:?}");
@@ -157,7 +158,7 @@ async fn heartbeat_after_failure_tries_all_replicas() {
     let called = async |failures: u32| {
         blackhole.0.lock().unwrap().clear();
         let time = fake.advance(LONGEST_CALL + Duration::from_millis(200));
-        let (succeeded, ()) = tokio::join!(send_heartbeat(&shared, (0.0, 0.0), failures), time);
+        let (succeeded, ()) = tokio::join!(send_heartbeat(&shared, 0.0, 0.0, failures), time);
         assert!(!succeeded);
         blackhole.0.lock().unwrap().clone()
     };
@@ -199,7 +200,7 @@ async fn arrivals(spread: Duration, (begin, healed): (Duration, Duration)) -> Ve
         }
     });
     let end = healed + 3 * INTERVAL;
-    over((&fake, &stop), end.since(clock.now()), join_all(nodes)).await;
+    over(&fake, &stop, end.since(clock.now()), join_all(nodes)).await;
     arrived.into_inner()
 }
 

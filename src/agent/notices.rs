@@ -183,11 +183,11 @@ impl Reader<'_> {
             Cloud::Aws => {
                 let token = self.aws_token().await?;
                 let header = ("x-aws-ec2-metadata-token", token.as_str());
-                self.get((Method::GET, "latest/meta-data/instance-id"), header).await?
+                self.get(Method::GET, "latest/meta-data/instance-id", header).await?
             }
             Cloud::Gcp => {
-                let name = (Method::GET, "computeMetadata/v1/instance/name");
-                self.get(name, ("metadata-flavor", "Google")).await?
+                let name = "computeMetadata/v1/instance/name";
+                self.get(Method::GET, name, ("metadata-flavor", "Google")).await?
             }
         };
         id.ok_or_else(|| "metadata entry not found".to_owned())
@@ -196,7 +196,7 @@ impl Reader<'_> {
     async fn aws_token(&mut self) -> Result<String, String> {
         if self.token.is_empty() {
             let ttl = ("x-aws-ec2-metadata-token-ttl-seconds", "21600");
-            let token = self.get((Method::PUT, "latest/api/token"), ttl).await?;
+            let token = self.get(Method::PUT, "latest/api/token", ttl).await?;
             self.token = token.ok_or("token endpoint not found: IMDSv2 is disabled")?;
         }
         Ok(self.token.clone())
@@ -205,10 +205,14 @@ impl Reader<'_> {
     async fn poll_aws(&mut self) -> Result<Vec<Notice>, String> {
         let token = self.aws_token().await?;
         let header = ("x-aws-ec2-metadata-token", token.as_str());
-        let spot = (Method::GET, "latest/meta-data/spot/instance-action");
-        let planned = (Method::GET, "latest/meta-data/events/maintenance/scheduled");
-        let answers =
-            async { Ok((self.get(spot, header).await?, self.get(planned, header).await?)) };
+        let spot = "latest/meta-data/spot/instance-action";
+        let planned = "latest/meta-data/events/maintenance/scheduled";
+        let answers = async {
+            Ok((
+                self.get(Method::GET, spot, header).await?,
+                self.get(Method::GET, planned, header).await?,
+            ))
+        };
         let answers: Result<_, String> = answers.await;
         // Fetch a new token after an error, because tokens expire and are invalidated when the
         // machine is stopped.
@@ -234,9 +238,9 @@ impl Reader<'_> {
     async fn poll_gcp(&mut self, now_ms: u64) -> Result<Vec<Notice>, String> {
         let header = ("metadata-flavor", "Google");
         let instance = "computeMetadata/v1/instance";
-        let preempted = self.get((Method::GET, &format!("{instance}/preempted")), header).await?;
+        let preempted = self.get(Method::GET, &format!("{instance}/preempted"), header).await?;
         let path = format!("{instance}/maintenance-event");
-        let maintenance = self.get((Method::GET, &path), header).await?;
+        let maintenance = self.get(Method::GET, &path, header).await?;
         let is = |answer: Option<String>, text: &str| answer.is_some_and(|one| one.trim() == text);
         let signs = [
             ("reclaim", is(preempted, "TRUE"), GCP_PREEMPTED_MS, "preempted"),
@@ -264,7 +268,8 @@ impl Reader<'_> {
     /// planned.
     async fn get(
         &self,
-        (method, path): (Method, &str),
+        method: Method,
+        path: &str,
         (name, value): (&str, &str),
     ) -> Result<Option<String>, String> {
         let request = self.client.request(method, format!("{}/{path}", self.url));

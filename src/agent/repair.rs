@@ -56,10 +56,11 @@ pub(super) async fn after_restart(shared: &Shared, command: &NodeCommand) -> Opt
 }
 
 /// Waits until the GPUs are idle, runs the repair program, and then checks that the GPUs respond.
-pub(super) async fn make(
+pub(super) async fn execute(
     shared: &Shared,
     command: &NodeCommand,
-    (action, program): (RepairAction, &Diagnostic),
+    action: RepairAction,
+    program: &Diagnostic,
     elapsed: Duration,
 ) -> Outcome {
     let is_known = command.parameters.get("boot_id").is_some_and(|boot| !boot.is_empty());
@@ -81,8 +82,7 @@ pub(super) async fn make(
         tracing::warn!(%error, "failed to release the GPU driver; this agent may still be using it");
     }
     let limit = shared.config.diagnostic_timeout;
-    let clock = (&shared.clock, limit);
-    let mut outcome = program.run(action.name(), clock, &command.command_id).await;
+    let mut outcome = program.run(action.name(), &shared.clock, limit, &command.command_id).await;
     if action == RepairAction::Reboot && outcome.succeeded {
         // The shutdown normally kills the agent during this sleep.
         shared.clock.sleep(LONGEST_SHUTDOWN).await;

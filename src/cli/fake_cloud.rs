@@ -71,7 +71,7 @@ impl FakeCloudArguments {
         let (dialect, ssh) = (self.dialect, self.ssh.clone());
         let options = self.into_options(invocation)?;
         let (clock, spawner) = (invocation.clock.clone(), Arc::clone(&invocation.spawner));
-        serve((dialect, options), ssh, (clock, spawner), stop)
+        serve(dialect, options, ssh, clock, spawner, stop)
             .await
             .map_err(|error| Failure::refused(error.to_string()))
     }
@@ -108,9 +108,11 @@ impl FakeCloudArguments {
 }
 
 async fn serve(
-    (dialect, options): (Dialect, FakeCloudOptions),
+    dialect: Dialect,
+    options: FakeCloudOptions,
     ssh: Option<(String, u16)>,
-    (clock, spawner): (Clock, Arc<dyn Spawner>),
+    clock: Clock,
+    spawner: Arc<dyn Spawner>,
     stop: CancellationToken,
 ) -> Result<(), FakeCloudError> {
     let cloud = FakeCloud::start_as(dialect, options, clock, spawner).await?;

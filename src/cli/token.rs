@@ -190,12 +190,7 @@ async fn create(arguments: CreateArguments, invocation: &mut Invocation) -> Resu
     let response = invocation.call::<CreateToken>(&format!("create token {name}"), request).await;
     let answer = destination.save(response, file, &secret)?;
     let value = message_value("navarch.CreateTokenResponse", &answer)?;
-    destination.print_token(
-        &format!("token {name} is created"),
-        (&name, &secret),
-        value,
-        invocation,
-    )
+    destination.print_token(&format!("token {name} is created"), &name, &secret, value, invocation)
 }
 
 async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Result<(), Failure> {
@@ -214,7 +209,8 @@ async fn rotate(arguments: RotateArguments, invocation: &mut Invocation) -> Resu
     let value = message_value("navarch.RotateTokenResponse", &answer)?;
     destination.print_token(
         &format!("token {name} has a new secret"),
-        (&name, &secret),
+        &name,
+        &secret,
         value,
         invocation,
     )
@@ -283,7 +279,8 @@ impl SecretArguments {
     fn print_token(
         &self,
         text: &str,
-        (name, secret): (&str, &Secret),
+        name: &str,
+        secret: &Secret,
         value: serde_json::Value,
         invocation: &mut Invocation,
     ) -> Result<(), Failure> {

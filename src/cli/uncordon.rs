@@ -33,7 +33,7 @@ impl UncordonArguments {
         let Self { nodes, rule, reason } = self;
         if let Some(rule) = rule {
             let pool = nodes.pool.unwrap_or_default();
-            return clear((rule, pool), reason.unwrap_or_default(), invocation).await;
+            return clear(rule, pool, reason.unwrap_or_default(), invocation).await;
         }
         // Selection by pool or label skips unhealthy nodes, because an operator should inspect each
         // node before clearing its verdict.
@@ -103,7 +103,8 @@ fn overridden(before: &api::NodeInfo) -> String {
 }
 
 async fn clear(
-    (rule, pool): (String, String),
+    rule: String,
+    pool: String,
     reason: String,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {

@@ -58,14 +58,14 @@ impl Client {
         let authorization = options.token.as_ref().map(metadata::bearer).transpose()?;
         let names: Vec<_> = addresses.iter().map(|address| &*address.name).collect();
         let endpoints = names.join(",");
-        let begun = (options.clock.now(), options.balance.failure_cooldown());
+        let (now, cooldown) = (options.clock.now(), options.balance.failure_cooldown());
         let replicas = addresses
             .into_iter()
-            .map(|address| Replica::new(address, options.connections_per_replica, begun))
+            .map(|address| Replica::new(address, options.connections_per_replica, now, cooldown))
             .collect();
-        let chance: u32 = rand::random();
+        let random: u32 = rand::random();
         let inner = Inner {
-            picker: Picker::new(replicas, options.balance, chance as usize),
+            picker: Picker::new(replicas, options.balance, random as usize),
             dialler: Arc::new(Dialler {
                 tls,
                 clock: options.clock,
@@ -103,10 +103,9 @@ impl Client {
         let method =
             Method { path: R::PATH, writes: R::WRITES, long_running: R::PATIENT, streaming: false };
         let body = framed(&request)?;
-        let (index, reply) =
-            Call::new((&self.inner, self.authorization.as_ref()), method, options)?
-                .run(|connection, request| exchange::unary(connection, request, body.clone()))
-                .await?;
+        let (index, reply) = Call::new(&self.inner, self.authorization.as_ref(), method, options)?
+            .run(|connection, request| exchange::unary(connection, request, body.clone()))
+            .await?;
         let endpoint = self.endpoint(index);
         let reply = accepted(reply, &endpoint)?;
         let message = frame::decode(reply.body)
@@ -154,10 +153,9 @@ impl Client {
         R: prost::Message + Default + Send + 'static,
     {
         let body = framed(request)?;
-        let (index, reply) =
-            Call::new((&self.inner, self.authorization.as_ref()), method, options)?
-                .run(|connection, request| exchange::streaming(connection, request, body.clone()))
-                .await?;
+        let (index, reply) = Call::new(&self.inner, self.authorization.as_ref(), method, options)?
+            .run(|connection, request| exchange::streaming(connection, request, body.clone()))
+            .await?;
         let reply = accepted(reply, &self.endpoint(index))?;
         let settings = tonic::codec::BufferSettings::default();
         let decoder = ProstCodec::<Q, R>::raw_decoder(settings);

@@ -55,7 +55,8 @@ pub(super) struct Call<'a> {
 
 impl<'a> Call<'a> {
     pub(super) fn new(
-        (inner, authorization): (&'a Inner, Option<&'a HeaderValue>),
+        inner: &'a Inner,
+        authorization: Option<&'a HeaderValue>,
         method: Method,
         options: &'a CallOptions,
     ) -> Result<Self, CallError> {

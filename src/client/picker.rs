@@ -31,13 +31,13 @@ pub(super) struct ReplicaRotation {
 }
 
 impl Picker {
-    /// Creates a picker. The random number `chance` selects the starting replica and the direction.
-    pub(super) fn new(replicas: Box<[Replica]>, balance: Balance, chance: usize) -> Self {
+    /// Creates a picker. The random number `random` selects the starting replica and the direction.
+    pub(super) fn new(replicas: Box<[Replica]>, balance: Balance, random: usize) -> Self {
         let count = replicas.len();
-        let stride = if (chance / count).is_multiple_of(2) { 1 } else { count - 1 };
+        let stride = if (random / count).is_multiple_of(2) { 1 } else { count - 1 };
         Self {
             balance,
-            start: AtomicUsize::new(chance % count),
+            start: AtomicUsize::new(random % count),
             stride: stride.max(1),
             leader: AtomicUsize::new(NO_LEADER),
             replicas,
@@ -132,14 +132,14 @@ mod tests {
     use super::*;
     use crate::address::Address;
 
-    fn picker(count: usize, balance: Balance, chance: usize, clock: &Clock) -> Picker {
+    fn picker(count: usize, balance: Balance, random: usize, clock: &Clock) -> Picker {
         let replicas = (0..count)
             .map(|index| {
                 let address = Address::parse(&format!("r{index}:1"), false).unwrap();
-                Replica::new(address, 1, (clock.now(), balance.failure_cooldown()))
+                Replica::new(address, 1, clock.now(), balance.failure_cooldown())
             })
             .collect();
-        Picker::new(replicas, balance, chance)
+        Picker::new(replicas, balance, random)
     }
 
     fn clock() -> Clock {
@@ -154,7 +154,7 @@ mod tests {
         #[test]
         fn round_tries_every_replica_once_and_failed_replicas_last(
             count in 1_usize..=MAX_REPLICAS,
-            chance: usize,
+            random: usize,
             sticky: bool,
             writes: bool,
             leader: Option<usize>,
@@ -162,7 +162,7 @@ mod tests {
         ) {
             let clock = clock();
             let balance = if sticky { Balance::Sticky } else { Balance::EachCall };
-            let picker = picker(count, balance, chance, &clock);
+            let picker = picker(count, balance, random, &clock);
             if let Some(leader) = leader {
                 picker.leader_is(&format!("r{}:1", leader % count));
             }
@@ -210,8 +210,8 @@ mod tests {
     fn sticky_clients_keep_their_replica_and_fail_over_evenly() {
         let clock = clock();
         let mut seconds = BTreeSet::new();
-        for chance in 0..6 {
-            let picker = picker(3, Balance::Sticky, chance, &clock);
+        for random in 0..6 {
+            let picker = picker(3, Balance::Sticky, random, &clock);
             let first = order(&picker, picker.round(true, false), clock.now())[0];
             assert_eq!(first, order(&picker, picker.round(false, false), clock.now())[0]);
             picker.replicas()[first].failed(clock.now());

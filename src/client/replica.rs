@@ -30,7 +30,8 @@ impl Replica {
     pub(super) fn new(
         address: Address,
         connections: usize,
-        (origin, failure_cooldown): (Instant, Duration),
+        origin: Instant,
+        failure_cooldown: Duration,
     ) -> Self {
         Self {
             address,
@@ -119,8 +120,8 @@ mod tests {
     async fn failure_cooldown_doubles_three_times_and_resets_on_success() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
-        let begun = (clock.now(), Duration::from_secs(1));
-        let replica = Replica::new(Address::parse("a:1", false).unwrap(), 1, begun);
+        let cooldown = Duration::from_secs(1);
+        let replica = Replica::new(Address::parse("a:1", false).unwrap(), 1, clock.now(), cooldown);
         assert!(!replica.is_suspect(clock.now()));
         for seconds in [1, 2, 4, 8, 8] {
             replica.failed(clock.now());

@@ -84,7 +84,7 @@ pub(super) fn read(section: &Section<'_>, keys: &[&str]) -> BTreeMap<String, Str
             Shape::List => section.texts(key).map(|items| list(section, key, &items)),
             Shape::Map | Shape::Prices => {
                 for (name, value) in section.text_map(key) {
-                    check_entry(section, (key, shape), (&name, &value));
+                    check_entry(section, key, shape, &name, &value);
                     options.insert(format!("{key}.{name}"), value);
                 }
                 None
@@ -103,7 +103,7 @@ fn list(section: &Section<'_>, key: &str, items: &[String]) -> String {
     items.join(",")
 }
 
-fn check_entry(section: &Section<'_>, (key, shape): (&str, Shape), (name, value): (&str, &str)) {
+fn check_entry(section: &Section<'_>, key: &str, shape: Shape, name: &str, value: &str) {
     let is_price =
         |text: &str| text.parse().is_ok_and(|price: f64| price.is_finite() && price > 0.0);
     if matches!(shape, Shape::Prices) && !is_price(value) {

@@ -27,8 +27,8 @@ pub fn diff_with_removal_notes(
     left: impl Fn(&str, &str) -> String,
 ) -> Vec<String> {
     let mut lines = fleet_leaves(old).changes(&fleet_leaves(new));
-    lines.extend(block_changes((&old.providers, &new.providers), &left));
-    lines.extend(block_changes((&old.pools, &new.pools), &left));
+    lines.extend(block_changes(&old.providers, &new.providers, &left));
+    lines.extend(block_changes(&old.pools, &new.pools, &left));
     lines.sort_unstable();
     lines
 }
@@ -89,7 +89,8 @@ impl Named for PoolSpec {
 
 /// Lists the added, changed and removed entries of one block.
 fn block_changes<T: Named>(
-    (old, new): (&[T], &[T]),
+    old: &[T],
+    new: &[T],
     left: &impl Fn(&str, &str) -> String,
 ) -> Vec<String> {
     fn by_name<T: Named>(specs: &[T]) -> BTreeMap<&str, &T> {

@@ -186,11 +186,12 @@ struct Parts {
 /// resolved against `folder`. The health policy file is not read.
 pub fn read_block(
     report: &Report,
-    (path, at): (String, Range<usize>),
+    path: String,
+    at: Range<usize>,
     block: &Node,
     folder: &Path,
 ) -> Option<(FleetSpec, Option<PathBuf>)> {
-    let block = Section::open(report, path, (at, block), &KEYS)?;
+    let block = Section::open(report, path, at, block, &KEYS)?;
     let Parts { fleet, health_policy, .. } = read_section(&block, folder);
     Some((fleet, health_policy))
 }
@@ -200,7 +201,7 @@ fn read_file(report: &Report, document: &Node, folder: &Path) -> Option<Parts> {
         report.problem("", 0..0, "the file is empty; start from `deploy/examples/replica.yaml`");
         return None;
     }
-    let file = Section::open(report, String::new(), (0..0, document), &KEYS)?;
+    let file = Section::open(report, String::new(), 0..0, document, &KEYS)?;
     Some(read_section(&file, folder))
 }
 

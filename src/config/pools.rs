@@ -89,8 +89,13 @@ pub(crate) fn read(
         if let Err(message) = check_name(&entry.key) {
             block.report.problem(&block.key(&entry.key), entry.key_span.clone(), message);
         }
-        let location = (entry.key_span.clone(), &entry.node);
-        let section = Section::open(block.report, block.key(&entry.key), location, &KEYS);
+        let section = Section::open(
+            block.report,
+            block.key(&entry.key),
+            entry.key_span.clone(),
+            &entry.node,
+            &KEYS,
+        );
         pools.extend(section.map(|section| read_one(&section, &entry.key, providers, defaults)));
     }
     pools.sort_by(|left, right| left.name.cmp(&right.name));
@@ -101,8 +106,12 @@ pub(crate) fn read(
 pub(crate) fn user_data_files(file: &Section<'_>) -> Vec<(String, String)> {
     let Some(block) = file.free_section("pools") else { return Vec::new() };
     let named = block.entries().filter_map(|entry| {
-        let location = (entry.key_span.clone(), &entry.node);
-        let section = Section::open_free(block.report, block.key(&entry.key), location)?;
+        let section = Section::open_free(
+            block.report,
+            block.key(&entry.key),
+            entry.key_span.clone(),
+            &entry.node,
+        )?;
         let name = section.text("user_data_file").filter(|name| !name.is_empty())?;
         Some((entry.key.clone(), name))
     });

@@ -86,8 +86,13 @@ pub(crate) fn read(file: &Section<'_>) -> Providers {
         if let Err(message) = check_name(&entry.key) {
             block.report.problem(&block.key(&entry.key), entry.key_span.clone(), message);
         }
-        let location = (entry.key_span.clone(), &entry.node);
-        let section = Section::open(block.report, block.key(&entry.key), location, &KEYS);
+        let section = Section::open(
+            block.report,
+            block.key(&entry.key),
+            entry.key_span.clone(),
+            &entry.node,
+            &KEYS,
+        );
         providers.specs.extend(section.and_then(|section| read_one(&section, &entry.key)));
     }
     providers.specs.sort_by(|left, right| left.name.cmp(&right.name));

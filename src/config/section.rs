@@ -25,10 +25,11 @@ impl<'a> Section<'a> {
     pub fn open(
         report: &'a Report,
         path: String,
-        location: (Range<usize>, &'a Node),
+        at: Range<usize>,
+        node: &'a Node,
         known: &[&str],
     ) -> Option<Self> {
-        let section = Self::open_free(report, path, location)?;
+        let section = Self::open_free(report, path, at, node)?;
         for entry in &section.entries {
             if !known.contains(&entry.key.as_str()) {
                 section.unknown(entry, known);
@@ -41,7 +42,8 @@ impl<'a> Section<'a> {
     pub fn open_free(
         report: &'a Report,
         path: String,
-        (at, node): (Range<usize>, &'a Node),
+        at: Range<usize>,
+        node: &'a Node,
     ) -> Option<Self> {
         let all: &[Entry] = match &node.value {
             Value::Null => &[],
@@ -145,20 +147,19 @@ impl<'a> Section<'a> {
     /// absent or null.
     pub fn section(&self, key: &str, known: &[&str]) -> Option<Section<'a>> {
         let entry = self.entry(key)?;
-        let location = (entry.key_span.clone(), &entry.node);
-        Section::open(self.report, self.key(key), location, known)
+        Section::open(self.report, self.key(key), entry.key_span.clone(), &entry.node, known)
     }
 
     /// Opens the map under `key`, which may contain any keys.
     pub fn free_section(&self, key: &str) -> Option<Section<'a>> {
         let entry = self.entry(key)?;
-        Section::open_free(self.report, self.key(key), (entry.key_span.clone(), &entry.node))
+        Section::open_free(self.report, self.key(key), entry.key_span.clone(), &entry.node)
     }
 
     /// Opens each map in the list under `key`.
     pub fn sections(&self, key: &str, known: &[&str]) -> Vec<Section<'a>> {
         let open = |(path, node): (String, &'a Node)| {
-            Section::open(self.report, path, (self.first_key(key, node), node), known)
+            Section::open(self.report, path, self.first_key(key, node), node, known)
         };
         self.items(key).into_iter().filter_map(open).collect()
     }

@@ -68,7 +68,7 @@ pub(super) fn read(report: &Report, text: &str) -> Option<PolicyFile> {
     }
     let document = parse_document(report, text)?;
     let keys = ["version", "metadata", "xid_actions", "rules"];
-    let file = Section::open(report, String::new(), (0..0, &document), &keys)?;
+    let file = Section::open(report, String::new(), 0..0, &document, &keys)?;
     let names_version = file.has("version");
     file.choice("version", &["v1"]);
     let metadata = file.section("metadata", &["name", "description"]);

@@ -68,10 +68,10 @@ pub(super) fn agent(servers: &[String], node_id: &str, ca: &str) -> String {
     serde_json::to_string(&boot).unwrap_or_default()
 }
 
-/// Returns a container's GPU count: that of the abstract instance type, or `usual` for any other
+/// Returns a container's GPU count: that of the abstract instance type, or `default` for any other
 /// type.
-pub(super) fn gpu_count(instance_type: &str, usual: u32) -> u32 {
-    abstract_type(instance_type).map_or(usual, |known| known.gpu_count)
+pub(super) fn gpu_count(instance_type: &str, default: u32) -> u32 {
+    abstract_type(instance_type).map_or(default, |known| known.gpu_count)
 }
 
 /// Returns the abstract types as offers, because containers have no native instance types. `prices`

@@ -79,7 +79,8 @@ fn environment() -> Environment {
 
 async fn launch(
     provider: &dyn Provider,
-    (region, zone): (&str, &str),
+    region: &str,
+    zone: &str,
 ) -> Result<Machine, ProviderError> {
     let spec = OrderSpec {
         name: "m".to_owned(),
@@ -106,7 +107,7 @@ async fn launch_at_google(token_s: u64, later: Vec<Response>) -> Result<Machine,
         Caller { user_agent: "test", clock: &Clock::system() },
     )
     .unwrap();
-    launch(&provider, ("", "us-central1-a")).await
+    launch(&provider, "", "us-central1-a").await
 }
 
 fn google_error(status: u16, reason: &str) -> Response {
@@ -172,7 +173,7 @@ async fn http_408_and_499_are_ambiguous_on_aws_lambda_and_kubernetes() {
             Box::new(KubernetesProvider::new(&pods, &environment(), caller).unwrap()),
         ];
         for provider in providers {
-            let error = launch(&*provider, ("us-east-1", "")).await.unwrap_err();
+            let error = launch(&*provider, "us-east-1", "").await.unwrap_err();
             let expected = if is_ambiguous { RetryAdvice::Ambiguous } else { RetryAdvice::Final };
             assert_eq!(error.conclusion(), expected, "{status}: {error}");
         }
@@ -194,6 +195,6 @@ async fn docker_daemon_exit_after_create_makes_launch_ambiguous() {
     let spec = spec("", &[("image", "i"), ("socket", socket.to_str().unwrap())]);
     let provider =
         DockerProvider::new(&spec, Caller { user_agent: "test", clock: &Clock::system() }).unwrap();
-    let error = launch(&provider, ("", "")).await.unwrap_err();
+    let error = launch(&provider, "", "").await.unwrap_err();
     assert_eq!(error.conclusion(), RetryAdvice::Ambiguous, "{error}");
 }

@@ -92,7 +92,7 @@ pub fn compose(
                 Some(ProviderType::Gcp) => " --notices gcp",
                 _ => "",
             };
-            let files = files(&servers, node_id, notices, (&pool.agent_package, &group.ca));
+            let files = files(&servers, node_id, notices, &pool.agent_package, &group.ca);
             match kind {
                 Some(ProviderType::Docker | ProviderType::Kubernetes) => {
                     container::agent(&servers, node_id, &group.ca)
@@ -112,7 +112,8 @@ fn files<'a>(
     servers: &[String],
     node_id: &str,
     notices: &str,
-    (package, ca): (&str, &'a str),
+    package: &str,
+    ca: &'a str,
 ) -> Vec<File<'a>> {
     let ca_option = if ca.is_empty() { "" } else { " --ca-file /etc/navarch/ca.pem" };
     let mut environment = String::new();

@@ -101,11 +101,7 @@ impl NvmlGpus {
     }
 }
 
-fn describe_one(
-    nvml: &Nvml,
-    index: u32,
-    (driver, cuda): (&str, &str),
-) -> Result<GpuInfo, NvmlError> {
+fn describe_one(nvml: &Nvml, index: u32, driver: &str, cuda: &str) -> Result<GpuInfo, NvmlError> {
     let device = nvml.device_by_index(index)?;
     Ok(GpuInfo {
         index: i32::try_from(index).unwrap_or(i32::MAX),
@@ -142,7 +138,7 @@ impl GpuSource for NvmlGpus {
             },
         );
         let described = (0..self.count(&nvml)?).map(|index| {
-            let gpu = describe_one(&nvml, index, (&driver, &cuda));
+            let gpu = describe_one(&nvml, index, &driver, &cuda);
             gpu.map_err(|error| library.failed(&format!("describe GPU {index}"), &error))
         });
         let (gpus, lost): (Vec<_>, Vec<_>) = described.partition(Result::is_ok);
@@ -312,7 +308,7 @@ fn read_gpus(nvml: &Nvml, watch: &Watch, repairs: &mut RepairStates) {
         let Ok(uuid) = device.uuid() else { continue };
         let errors = |kind| device.total_ecc_errors(kind, EccCounter::Volatile).ok();
         let gpu_index = i32::try_from(index).unwrap_or(i32::MAX);
-        let events = repairs.read(&device, (gpu_index, &uuid), wall_ms);
+        let events = repairs.read(&device, gpu_index, &uuid, wall_ms);
         events.into_iter().for_each(|event| watch.buffer().add_event(event));
         let temperature = device.temperature(TemperatureSensor::Gpu).ok();
         let reading = GpuReading {

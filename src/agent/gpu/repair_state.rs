@@ -55,7 +55,8 @@ impl RepairStates {
     pub(super) fn read(
         &mut self,
         device: &Device<'_>,
-        (index, uuid): (i32, &str),
+        index: i32,
+        uuid: &str,
         wall_ms: u64,
     ) -> Vec<HealthEvent> {
         let values = device.field_values_for(&FIELDS.map(|(field, ..)| FieldId(field)));

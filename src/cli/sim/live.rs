@@ -72,7 +72,8 @@ impl LiveArguments {
         &self,
         scenario: &Scenario,
         folder: Option<PathBuf>,
-        (stop, invocation): (&CancellationToken, &Invocation),
+        stop: &CancellationToken,
+        invocation: &Invocation,
     ) -> Result<Run, Failure> {
         let files = Files::claim(folder)?;
         let mut options = LiveOptions {

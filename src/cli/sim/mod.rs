@@ -141,7 +141,7 @@ impl RunArguments {
         invocation: &Invocation,
     ) -> Result<FullRun, Failure> {
         if let Some(stop) = stop {
-            return self.live.play(&scenario, data, (stop, invocation)).await.map(FullRun::from);
+            return self.live.play(&scenario, data, stop, invocation).await.map(FullRun::from);
         }
         let name = scenario.name.clone();
         let run = navarch_sim::run_full(scenario, &*invocation.spawner).await;

@@ -63,8 +63,9 @@ impl Credentials {
             Source::Environment(AccessKey { id, secret: secret.into(), session })
         } else {
             let named = read("AWS_SHARED_CREDENTIALS_FILE").map(PathBuf::from);
-            let usual = || read("HOME").map(|home| PathBuf::from(home).join(".aws/credentials"));
-            let path = named.or_else(usual).filter(|path| path.exists());
+            let default_path =
+                || read("HOME").map(|home| PathBuf::from(home).join(".aws/credentials"));
+            let path = named.or_else(default_path).filter(|path| path.exists());
             let profile = profile.or_else(|| read("AWS_PROFILE"));
             let profile = profile.unwrap_or_else(|| "default".to_owned());
             let path = path.ok_or(

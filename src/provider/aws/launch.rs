@@ -43,7 +43,8 @@ impl LaunchOptions {
     /// Fails if the user data is too large, the market is unsupported, or the zone has no subnet.
     pub(super) fn parameters(
         &self,
-        (instance_id, region): (&str, &str),
+        instance_id: &str,
+        region: &str,
         terms: &OrderTerms,
     ) -> Result<Parameters, ProviderError> {
         let invalid = |message: String| Err(ProviderError::Invalid(message));
@@ -198,7 +199,7 @@ mod tests {
             ("image", "ami-other"),
         ]);
         let terms = OrderTerms { market: "spot".into(), ..order("us-east-1b") };
-        let parameters = options.parameters(("i-1", "us-east-1"), &terms).unwrap();
+        let parameters = options.parameters("i-1", "us-east-1", &terms).unwrap();
         let parameters: BTreeMap<_, _> = parameters.into_iter().collect();
         for (name, value) in [
             ("ClientToken", "i-1"),
@@ -219,7 +220,7 @@ mod tests {
     fn unsupported_ec2_launch_settings_fail_with_a_specific_error() {
         let options = options(&[("subnets.us-east-1a", "subnet-a")]);
         let refused = |terms: &OrderTerms| {
-            options.parameters(("i-1", "us-east-1"), terms).unwrap_err().to_string()
+            options.parameters("i-1", "us-east-1", terms).unwrap_err().to_string()
         };
         assert!(refused(&order("us-east-1c")).contains("us-east-1c"));
         let flex = OrderTerms { market: "flex".into(), ..order("") };

@@ -238,7 +238,7 @@ impl Provider for AwsProvider {
         if is_older(&order.instance_id, MAX_REQUEST_AGE, &self.clock) {
             return self.find_launched(order, region, "the request is too old to resend").await;
         }
-        let mut parameters = self.launch.parameters((&order.instance_id, region), &terms)?;
+        let mut parameters = self.launch.parameters(&order.instance_id, region, &terms)?;
         self.add_disk(region, &mut parameters).await?;
         let answer = self.ec2.call(region, "RunInstances", &parameters, change).await;
         let answer: Reservation = match answer {
@@ -342,7 +342,7 @@ impl Provider for AwsProvider {
         let spec = OrderSpec { instance_type: "g5.xlarge".to_owned(), ..OrderSpec::default() };
         let terms = OrderTerms { spec, ..OrderTerms::default() };
         let region = self.ec2.regions().next()?.to_owned();
-        let mut parameters = match self.launch.parameters(("check", &region), &terms) {
+        let mut parameters = match self.launch.parameters("check", &region, &terms) {
             Ok(parameters) => parameters,
             Err(error) => return Some(Err(error)),
         };

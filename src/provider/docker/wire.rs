@@ -146,7 +146,7 @@ impl From<Inspected> for Machine {
     fn from(one: Inspected) -> Self {
         let created_ms = parse_ms(&one.created).ok();
         let labels = one.config.labels.unwrap_or_default();
-        machine((&one.name, &one.state.status), labels, one.network_settings, created_ms)
+        machine(&one.name, &one.state.status, labels, one.network_settings, created_ms)
     }
 }
 
@@ -154,12 +154,13 @@ impl From<Listed> for Machine {
     fn from(one: Listed) -> Self {
         let name = one.names.first().cloned().unwrap_or_default();
         let labels = one.labels.unwrap_or_default();
-        machine((&name, &one.state), labels, one.network_settings, Some(one.created * 1_000))
+        machine(&name, &one.state, labels, one.network_settings, Some(one.created * 1_000))
     }
 }
 
 fn machine(
-    (name, status): (&str, &str),
+    name: &str,
+    status: &str,
     mut labels: BTreeMap<String, String>,
     networks: Networks,
     created_at_ms: Option<u64>,

@@ -102,7 +102,8 @@ impl KubernetesProvider {
     /// `version`.
     async fn delete(
         &self,
-        (name, version): (&str, Option<&str>),
+        name: &str,
+        version: Option<&str>,
         session: u64,
     ) -> Result<bool, ProviderError> {
         let mut options = json!({ "apiVersion": "v1", "kind": "DeleteOptions" });
@@ -133,7 +134,7 @@ impl KubernetesProvider {
                 Ok(Some(pod)) if pod.is_scheduled() => return Ok(self.defaults.machine(pod)),
                 Ok(Some(pod)) if is_late => {
                     let version = Some(pod.version()).filter(|version| !version.is_empty());
-                    if self.delete((name, version), session).await.map_err(after_acceptance)? {
+                    if self.delete(name, version, session).await.map_err(after_acceptance)? {
                         let why = format!("no node for the Pod: {}", pod.waits_for());
                         return Err(ProviderError::Capacity(why));
                     }
@@ -210,7 +211,7 @@ impl Provider for KubernetesProvider {
         provider_ref: &str,
         session: u64,
     ) -> Result<Termination, ProviderError> {
-        Ok(match self.delete((provider_ref, None), session).await? {
+        Ok(match self.delete(provider_ref, None, session).await? {
             true => Termination::Accepted,
             false => Termination::NeverExisted,
         })

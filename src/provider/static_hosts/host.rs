@@ -101,8 +101,8 @@ impl Host {
     }
 
     pub(super) fn gpu_count(&self) -> u32 {
-        let usual = abstract_type(&self.spec.instance_type).map_or(0, |known| known.gpu_count);
-        if self.spec.gpu_count == 0 { usual } else { self.spec.gpu_count }
+        let default = abstract_type(&self.spec.instance_type).map_or(0, |known| known.gpu_count);
+        if self.spec.gpu_count == 0 { default } else { self.spec.gpu_count }
     }
 
     pub(super) fn gpu_type(&self) -> String {

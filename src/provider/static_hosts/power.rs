@@ -50,7 +50,8 @@ impl ManagementController {
     /// Creates a client for the host's management controller, or returns `None` if none is
     /// configured.
     pub(super) fn new(
-        (spec, host): (&ProviderSpec, &StaticHost),
+        spec: &ProviderSpec,
+        host: &StaticHost,
         environment: &Environment,
         caller: Caller<'_>,
     ) -> Result<Option<Self>, String> {

@@ -53,7 +53,7 @@ impl StaticProvider {
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let host = |host: &StaticHost| {
-            let controller = ManagementController::new((spec, host), environment, caller)?;
+            let controller = ManagementController::new(spec, host, environment, caller)?;
             let (known, is_reserved) = (Mutex::new(HostStatus::default()), false.into());
             Ok::<_, String>(Host { spec: host.clone(), controller, known, is_reserved })
         };
@@ -132,7 +132,8 @@ impl StaticProvider {
     async fn claim(
         &self,
         host: &Host,
-        (order, spec): (&str, &OrderSpec),
+        order: &str,
+        spec: &OrderSpec,
         session: u64,
     ) -> Result<(), ProviderError> {
         let claim = Claim {
@@ -238,7 +239,7 @@ impl Provider for StaticProvider {
                 }
                 return Err(self.wake(&fitting, id, session).await);
             };
-            self.claim(reservation.host, (id, &spec), session).await?;
+            self.claim(reservation.host, id, &spec, session).await?;
         }
     }
 

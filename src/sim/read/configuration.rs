@@ -11,9 +11,9 @@ pub(super) fn read(section: &Section<'_>, key: &str, folder: &Path) -> Option<Co
     let entry = section.entry(key)?;
     let read = match &entry.node.value {
         DocumentValue::Map(_) => {
-            let location = (section.key(key), entry.key_span.clone());
+            let (path, at) = (section.key(key), entry.key_span.clone());
             let (fleet, policy) =
-                navarch_config::read_block(section.report, location, &entry.node, folder)?;
+                navarch_config::read_block(section.report, path, at, &entry.node, folder)?;
             let fleet = with_policy(section, key, fleet, policy.as_deref())?;
             Some(Configuration { fleet, yaml: Yaml::from(&entry.node) })
         }

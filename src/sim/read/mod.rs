@@ -86,7 +86,7 @@ pub fn parse(text: &str, file_name: &str) -> Result<Scenario, ConfigError> {
 }
 
 fn read_scenario(report: &Report, document: &DocumentNode, folder: &Path) -> Option<Scenario> {
-    let file = Section::open(report, String::new(), (0..0, document), &KEYS)?;
+    let file = Section::open(report, String::new(), 0..0, document, &KEYS)?;
     let name = file.required_text("name", "basic-fleet");
     let duration_ms = duration(&file);
     let start_ms = start(&file);

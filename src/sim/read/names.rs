@@ -23,13 +23,12 @@ impl Names {
         let mut names = Self { pools: BTreeSet::new(), providers: BTreeSet::new() };
         names.add(first);
         let quiet = report.scratch();
-        if let Some(file) = Section::open_free(&quiet, String::new(), (0..0, document))
+        if let Some(file) = Section::open_free(&quiet, String::new(), 0..0, document)
             && let Some(timeline) = file.entry("timeline")
             && let DocumentValue::List(items) = &timeline.node.value
         {
             for item in items {
-                let location = (item.span.clone(), item);
-                let mark = Section::open_free(&quiet, String::new(), location);
+                let mark = Section::open_free(&quiet, String::new(), item.span.clone(), item);
                 let apply = mark.and_then(|mark| mark.free_section("apply"));
                 if let Some(config) =
                     apply.and_then(|apply| configuration::read(&apply, "config", folder))

@@ -68,7 +68,8 @@ impl Costs {
     /// Prints the timings for a fleet with the given numbers of nodes and pools.
     pub(super) fn print(
         &self,
-        (nodes, pools): (usize, usize),
+        nodes: usize,
+        pools: usize,
         printer: &mut Printer,
     ) -> Result<(), Failure> {
         const COLUMNS: &[Column] = &[

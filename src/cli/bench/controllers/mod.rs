@@ -51,6 +51,6 @@ impl ControllersArguments {
         ));
         fleet.passes(WARM_UP, &invocation.clock).await?;
         let costs = fleet.passes(self.passes, &invocation.clock).await?;
-        costs.print((self.nodes, self.pools), &mut invocation.printer)
+        costs.print(self.nodes, self.pools, &mut invocation.printer)
     }
 }

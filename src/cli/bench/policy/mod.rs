@@ -45,10 +45,12 @@ impl PolicyArguments {
         let events: Vec<_> = samples::all().into_iter().map(|(_, event)| event).collect();
         message(&format!("{name} on {} events of every kind", events.len()));
         let mut timings = vec![Timing::of(
-            (&name, &policy),
+            &name,
+            &policy,
             &events,
             &NodeHistory::default(),
-            (&clock, self.duration),
+            &clock,
+            self.duration,
         )?];
         if self.no_worst_cases {
             return timing::print(&timings, &mut invocation.printer);
@@ -61,8 +63,14 @@ impl PolicyArguments {
                 continue;
             };
             message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));
-            let named = (attack.name, &policy);
-            timings.push(Timing::of(named, &worst, &history, (&clock, self.duration))?);
+            timings.push(Timing::of(
+                attack.name,
+                &policy,
+                &worst,
+                &history,
+                &clock,
+                self.duration,
+            )?);
         }
         timing::print(&timings, &mut invocation.printer)
     }

@@ -29,10 +29,12 @@ pub(super) struct Timing {
 impl Timing {
     /// Times the policy by evaluating single-event reports repeatedly for `duration`.
     pub(super) fn of(
-        (name, policy): (&str, &Policy),
+        name: &str,
+        policy: &Policy,
         events: &[HealthEvent],
         history: &NodeHistory,
-        (clock, duration): (&Clock, Duration),
+        clock: &Clock,
+        duration: Duration,
     ) -> Result<Self, Failure> {
         let reports: Vec<ReportHealthRequest> = events
             .iter()
