@@ -4,7 +4,7 @@ use navarch_proto::api::{HealthEvent, HealthEventType};
 
 /// A family of policy conditions that are designed to be slow to evaluate.
 pub(super) struct Attack {
-    /// Description shown in the results.
+    /// The released value of the JSON field `policy`. Programs may match on it.
     pub(super) name: &'static str,
     /// Builds a condition that repeats the expensive operation the given number of times.
     condition: fn(usize) -> String,
@@ -14,19 +14,19 @@ pub(super) struct Attack {
 pub(super) const ATTACKS: [Attack; 12] = [
     Attack { name: "many comparisons", condition: |times| any("event.gpu_index == 77", times) },
     Attack {
-        name: "string concatenation",
+        name: "texts doubled",
         condition: |times| format!("({}) == 'x'", sum("event.message", times)),
     },
     Attack {
-        name: "string concatenation in a loop",
+        name: "texts doubled in a loop",
         condition: |times| format!("[event.message].exists(m, ({}) == 'x')", sum("m", times)),
     },
     Attack {
-        name: "substring search",
+        name: "texts searched",
         condition: |times| any("event.message.contains('xxxxxxxxxxxxxxxxy')", times),
     },
     Attack {
-        name: "substring search in a loop",
+        name: "texts searched in a loop",
         condition: |times| {
             let search = any("event.message.contains('xxxxxxxxxy')", times);
             format!("event.metrics.exists(m, {search})")
@@ -41,7 +41,7 @@ pub(super) const ATTACKS: [Attack; 12] = [
         condition: |times| format!("event.metrics.exists(m, {})", any("m == '7'", times)),
     },
     Attack {
-        name: "list construction and search",
+        name: "a list made and searched",
         condition: |times| {
             let search = any("x.contains('zz')", times);
             format!("event.metrics.map(m, event.message + m).exists(x, {search})")
@@ -56,10 +56,10 @@ pub(super) const ATTACKS: [Attack; 12] = [
         condition: |times| format!("[{}] == []", vec!["event.metrics"; times].join(", ")),
     },
     Attack {
-        name: "timestamp parsing",
+        name: "times read",
         condition: |times| any("timestamp(event.timestamp).getHours() == 77", times),
     },
-    Attack { name: "queries on a full history", condition: history_queries },
+    Attack { name: "looks at a full history", condition: history_queries },
 ];
 
 impl Attack {
