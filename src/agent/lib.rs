@@ -10,7 +10,6 @@
 //! | [`heartbeat`] | Heartbeats at the interval that the group sets |
 //! | `collector` | Moves GPU events into the outbox |
 //! | `health`, `checks` | Reports health events and, separately, the configured health checks |
-//! | `driver_report` | Encodes the GPU driver's state in check results |
 //! | `outbox/` | Stores health events until the group acknowledges them |
 //! | `kernel_log/` | Reads XIDs from the kernel log |
 //! | [`NoticeSource`] (`notices`) | Polls the cloud for interruption notices |

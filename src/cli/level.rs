@@ -51,12 +51,12 @@ impl LevelArguments {
             LevelChange::Hold => format!("the group stays at level {level}"),
             _ => format!("the group is at level {level}; the hold is released"),
         };
-        let not_told = match answer.not_told.as_slice() {
+        let unreached = match answer.not_told.as_slice() {
             [] => String::new(),
             names => format!("; {} did not respond and will be updated later", names.join(", ")),
         };
         let value = message_value("navarch.ChangeLevelResponse", &answer)?;
-        invocation.printer.result(&(done + &not_told), &level.to_string(), &value)
+        invocation.printer.result(&(done + &unreached), &level.to_string(), &value)
     }
 }
 

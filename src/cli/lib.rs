@@ -7,12 +7,15 @@
 //! | `invocation` | a command's settings, printer, clock and client |
 //! | `failure` | errors and exit codes |
 //! | `output`, `rows` | output formats; the table columns of each record type |
-//! | `choices`, `duration`, `signals` | flag value parsers; signal handling |
+//! | `choices`, `duration`, `file_argument`, `node_selection` | argument parsers |
+//! | `signals`, `telemetry` | signal handling; logging |
 //! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
-//! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node` | nodes |
+//! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node`, `repair`, `gpu` | nodes and their GPUs |
 //! | `node_command`, `issue` | node commands |
-//! | `instance`, `pool`, `provider`, `breaker`, `apply`, `config`, `policy/` | the fleet and its configuration |
+//! | `instance`, `pool`, `provider`, `breaker`, `apply`, `config`, `pool_check`, `policy/` | the fleet and its configuration |
 //! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
+//! | `top`, `explain`, `cost` | the live view, explanations of decisions, costs |
+//! | `token` | API tokens |
 //! | `snapshot/` | saving the fleet state to a file and restoring a group from it |
 //! | `bench` | load generators |
 //! | `sim` | scenarios on simulated fleets |

@@ -353,12 +353,8 @@ mod tests {
             text.starts_with("Adopt mode: launches, terminations and scaling are paused"),
             "{text}"
         );
-        assert!(
-            text.contains(
-                "3 machines adopted; 1 unregistered agents are sending heartbeats (old-1)"
-            ),
-            "{text}"
-        );
+        let counts = "3 machines adopted; 1 unregistered agents are sending heartbeats (old-1)";
+        assert!(text.contains(counts), "{text}");
     }
 
     #[test]

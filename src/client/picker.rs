@@ -31,7 +31,7 @@ pub(super) struct ReplicaRotation {
 }
 
 impl Picker {
-    /// Creates a picker. The random number `random` selects the starting replica and the direction.
+    /// Creates a picker. The number `random` selects the starting replica and the direction.
     pub(super) fn new(replicas: Box<[Replica]>, balance: Balance, random: usize) -> Self {
         let count = replicas.len();
         let stride = if (random / count).is_multiple_of(2) { 1 } else { count - 1 };

@@ -73,7 +73,7 @@ pub(crate) enum SshKeys {
 pub(crate) enum Location {
     Optional,
     Region,
-    /// A zone. If a pool configures only a region, one of the region's zones is chosen.
+    /// A zone. The configuration needs a zone or a region.
     Zone,
 }
 

@@ -3,7 +3,6 @@
 //! | File | Contents |
 //! |---|---|
 //! | `mod` | The polling loop and the parsers for `dcgmi` output |
-//! | `incident` | Classifies DCGM messages and converts them to health events |
 //! | `monitor` | Tracks reported incidents and NVLink state between polls |
 
 mod monitor;

@@ -96,12 +96,12 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
     let (policy, name) = arguments.load()?;
     let (rules, max_cost_us) = (policy.rule_names().count(), policy.max_cost_us());
     let shadow: Vec<&str> = policy.shadow_rules().collect();
-    let on_trial = match shadow.len() {
+    let shadow_note = match shadow.len() {
         0 => String::new(),
         count => format!(" ({count} in shadow mode)"),
     };
     let text = format!(
-        "{name} is valid: {rules} rules{on_trial}, at most {max_cost_us} us for the worst event"
+        "{name} is valid: {rules} rules{shadow_note}, at most {max_cost_us} us for the worst event"
     );
     let value = json!({
         "file": name,
