@@ -19,6 +19,7 @@ const MAX_NODES: usize = 200_000;
 /// A YAML value with its source location.
 #[derive(Debug)]
 pub struct Node {
+    /// The content, with aliases expanded.
     pub value: Value,
     /// Byte range of the value. For an alias, this is the range of the alias itself.
     pub span: Range<usize>,
@@ -27,9 +28,18 @@ pub struct Node {
 /// The content of a [`Node`].
 #[derive(Debug)]
 pub enum Value {
+    /// An empty value, `null` or `~`.
     Null,
-    Scalar { kind: Kind, text: String },
+    /// A string, number or boolean.
+    Scalar {
+        /// The inferred type.
+        kind: Kind,
+        /// The value as text, without quotes.
+        text: String,
+    },
+    /// A sequence.
     List(Vec<Node>),
+    /// A mapping, with its entries in file order.
     Map(Vec<Entry>),
 }
 

@@ -64,7 +64,9 @@ pub fn load(path: impl AsRef<Path>) -> Result<Config, ConfigError> {
 /// release.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExtraConfig {
+    /// The settings for scheduled snapshots, if they are configured.
     pub backup: Option<BackupConfig>,
+    /// The requests that the replica serves without a token.
     pub access: AccessConfig,
     /// The path in `cluster.join_key`.
     pub join_key: Option<PathBuf>,
@@ -73,6 +75,7 @@ pub struct ExtraConfig {
     pub files: BTreeMap<String, String>,
     /// Pairs of pool name and `user_data_file` path.
     user_data_files: Vec<(String, String)>,
+    /// The `server.secrets` allowlist.
     pub secrets: SecretRules,
 }
 

@@ -92,6 +92,7 @@ pub struct Report {
 }
 
 impl Report {
+    /// Creates an empty report for the file `name`, whose content is `text`.
     pub fn new(name: &str, text: &str) -> Self {
         Self {
             name: name.to_owned(),

@@ -12,6 +12,7 @@ const MAX_ENTRIES: usize = 10_000;
 /// A YAML map that is being read. Getters return `None` for a key that is absent, null or invalid.
 /// Errors go to the report, so that reading continues and finds the remaining ones.
 pub struct Section<'a> {
+    /// Collects the errors and warnings of the whole file.
     pub report: &'a Report,
     /// The key path of this map, such as `pools.training`. Empty at the top level.
     pub path: String,

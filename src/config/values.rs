@@ -14,7 +14,9 @@ const MAX_TEXT: usize = 4_096;
 /// Whether a duration may be zero.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Zero {
+    /// Zero is a valid value.
     Allowed,
+    /// Zero is reported as an error.
     Refused,
 }
 

@@ -11,9 +11,11 @@ use super::{
 /// it is written back.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Yaml {
+    /// An empty value.
     Null,
     /// A scalar in its serialized form, including any quotes.
     Scalar(String),
+    /// A sequence.
     List(Vec<Yaml>),
     /// A map that preserves key order.
     Map(Vec<(String, Yaml)>),
