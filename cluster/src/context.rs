@@ -358,12 +358,17 @@ fn refuse(message: String) -> Status {
 mod tests {
     use super::*;
 
-    fn envelope(cluster_id: &str, from: (u64, &str), membership_index: u64) -> peer::Envelope {
+    fn envelope(
+        cluster_id: &str,
+        replica_id: u64,
+        store_id: &str,
+        membership_index: u64,
+    ) -> peer::Envelope {
         peer::Envelope {
             from: Some(peer::PeerIdentity {
                 cluster_id: cluster_id.to_owned(),
-                replica_id: from.0,
-                store_id: from.1.to_owned(),
+                replica_id,
+                store_id: store_id.to_owned(),
             }),
             to_replica_id: 1,
             to_store_id: "one".to_owned(),
@@ -376,14 +381,14 @@ mod tests {
         let identity = GroupIdentity { cluster_id: "group".to_owned(), replica_id: 1 };
         let store_of = |id| (id == 2).then_some("two");
         let cases = [
-            ("a member", Some(5), envelope("group", (2, "two"), 5), true),
-            ("another store", Some(5), envelope("group", (2, "new"), 9), false),
-            ("another group", Some(5), envelope("other", (2, "two"), 5), false),
-            ("removed", Some(5), envelope("group", (3, "three"), 4), false),
-            ("not in the same membership", Some(5), envelope("group", (3, "three"), 5), false),
-            ("not in the initial membership", Some(0), envelope("group", (3, "three"), 0), false),
-            ("added in a newer membership", Some(5), envelope("group", (14, "new"), 6), true),
-            ("before the first membership", None, envelope("group", (14, "new"), 0), true),
+            ("a member", Some(5), envelope("group", 2, "two", 5), true),
+            ("another store", Some(5), envelope("group", 2, "new", 9), false),
+            ("another group", Some(5), envelope("other", 2, "two", 5), false),
+            ("removed", Some(5), envelope("group", 3, "three", 4), false),
+            ("not in the same membership", Some(5), envelope("group", 3, "three", 5), false),
+            ("not in the initial membership", Some(0), envelope("group", 3, "three", 0), false),
+            ("added in a newer membership", Some(5), envelope("group", 14, "new", 6), true),
+            ("before the first membership", None, envelope("group", 14, "new", 0), true),
         ];
         for (case, membership_index, envelope, admitted) in cases {
             let check = EnvelopeCheck { identity: &identity, store_id: "one", membership_index };

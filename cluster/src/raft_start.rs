@@ -170,7 +170,8 @@ impl GroupStart {
             .ok_or(StartError::Cancelled)?;
         let applier = Applier::new(
             state_machine,
-            (self.context.levels.group(), self.context.levels.own().highest_level),
+            self.context.levels.group(),
+            self.context.levels.own().highest_level,
             Arc::clone(&self.storage.snapshots),
             Arc::clone(&self.context.raft_tasks),
             self.fatal.clone(),

@@ -32,7 +32,8 @@ fn applier(storage: &Storage) -> (Applier, Published) {
     let snapshots = Arc::clone(&storage.snapshots);
     let applier = Applier::new(
         Box::new(machine),
-        (Arc::default(), u32::MAX),
+        Arc::default(),
+        u32::MAX,
         snapshots,
         SystemSpawner::current(),
         fatal,

@@ -46,8 +46,10 @@ async fn running_command_is_listed_as_delivered_then_succeeded() {
     let slow = |_: &std::path::Path| {
         ["--fake-gpus", "1", "--diagnostic", "slow=/bin/sleep 6"].map(str::to_owned).into()
     };
-    let places = (&group, program.as_path());
-    let mut agents = Agents::lay_out(&turn.host, places, 1, Arc::new(|_| ()), slow).await.unwrap();
+    let mut agents =
+        Agents::lay_out(&turn.host, &group, program.as_path(), 1, Arc::new(|_| ()), slow)
+            .await
+            .unwrap();
     agents.start().unwrap();
     let node_id = agents.all()[0].node_id.clone();
     let issue = || {

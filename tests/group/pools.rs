@@ -87,7 +87,7 @@ async fn wait_for_replacement(host: &Host, client: &Client, gone: &api::Instance
 pub(crate) async fn kill(host: &Host, group: &Group, instance: &api::InstanceInfo, machine: &str) {
     let path = format!("/v1/admin/instances/{}/kill", instance.provider_ref);
     let body = format!("{{\"machine\": \"{machine}\"}}");
-    let answer = http::post(host, &group.cloud_address(), (&path, &body), LIMIT).await;
+    let answer = http::post(host, &group.cloud_address(), &path, &body, LIMIT).await;
     assert_eq!(answer.unwrap().status, 200);
 }
 

@@ -78,7 +78,8 @@ impl EtcdGroup {
         host: &Host,
         program: &Path,
         directory: &Path,
-        (replicas, linked): (usize, bool),
+        replicas: usize,
+        linked: bool,
     ) -> Result<Self, ChaosError> {
         let ports = free_ports(3 * replicas).map_err(ChaosError::system("find free ports"))?;
         let mut links = linked.then(|| Links::new(host));

@@ -8,15 +8,15 @@ use crate::history::{Operation, Recorder, Value};
 
 /// Returns a ledger entry in which `session` launches the instance `m-<order>`.
 pub(crate) fn launched(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
-    entry(at_ms, session, order, ("POST", Effect::Created))
+    entry(at_ms, session, order, "POST", Effect::Created)
 }
 
 /// Returns a ledger entry in which `session` terminates the instance `m-<order>`.
 pub(crate) fn terminated(at_ms: u64, session: u64, order: &str) -> AuditLogEntry {
-    entry(at_ms, session, order, ("DELETE", Effect::Terminated))
+    entry(at_ms, session, order, "DELETE", Effect::Terminated)
 }
 
-fn entry(at_ms: u64, session: u64, order: &str, (method, effect): (&str, Effect)) -> AuditLogEntry {
+fn entry(at_ms: u64, session: u64, order: &str, method: &str, effect: Effect) -> AuditLogEntry {
     AuditLogEntry {
         seq: at_ms,
         at_ms,

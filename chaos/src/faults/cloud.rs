@@ -44,7 +44,7 @@ impl CloudApiFault {
         let plan = FaultPlan { seed: 0, faults };
         let text = serde_json::to_string(&plan).map_err(|error| cloud_error(error.to_string()))?;
         let cloud = stage.group.cloud_address();
-        let answer = http::put(&stage.host, &cloud, ("/v1/faults", &text), LIMIT).await;
+        let answer = http::put(&stage.host, &cloud, "/v1/faults", &text, LIMIT).await;
         let answer = answer.map_err(cloud_error)?;
         if answer.status == 200 { Ok(()) } else { Err(cloud_error(answer.body)) }
     }

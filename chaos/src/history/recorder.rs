@@ -50,24 +50,26 @@ impl Recorder {
 impl OpenCall {
     /// Records a successful response, with its value and the log index that it reflects.
     pub fn ok(self, at_us: u64, value: Option<Value>, index: Option<u64>) {
-        self.end(at_us, EventKind::Ok, (value, index, String::new()));
+        self.end(at_us, EventKind::Ok, value, index, String::new());
     }
 
     /// Records that the call was rejected and will never take effect.
     pub fn fail(self, at_us: u64, why: String) {
-        self.end(at_us, EventKind::Fail, (None, None, why));
+        self.end(at_us, EventKind::Fail, None, None, why);
     }
 
     /// Records that the call's outcome is unknown.
     pub fn info(self, at_us: u64, why: String) {
-        self.end(at_us, EventKind::Info, (None, None, why));
+        self.end(at_us, EventKind::Info, None, None, why);
     }
 
     fn end(
         self,
         at_us: u64,
         kind: EventKind,
-        (value, index, why): (Option<Value>, Option<u64>, String),
+        value: Option<Value>,
+        index: Option<u64>,
+        why: String,
     ) {
         let Self { recorder, client, call, operation } = self;
         let event = Event { at_us, client, call, kind, operation, value, index, why };

@@ -53,7 +53,7 @@ pub(super) fn timeline(run: &RunRecord) -> Markup {
                 title id=(id(run)) { "Faults, throughput and latency of " (title) " over time" }
                 (time_axis(&time, latencies.0))
                 @for (number, (name, faults)) in lanes.iter().enumerate() {
-                    (lane(name, faults, (&time, LANE * number as f64)))
+                    (lane(name, faults, &time, LANE * number as f64))
                 }
                 (throughput(&columns, &time, rates))
                 (latency(&columns, &time, latencies))
@@ -80,7 +80,7 @@ fn lanes(faults: &[FaultRecord]) -> Vec<(&str, Vec<&FaultRecord>)> {
     lanes
 }
 
-fn lane(name: &str, faults: &[&FaultRecord], (time, top): (&Axis, f64)) -> Markup {
+fn lane(name: &str, faults: &[&FaultRecord], time: &Axis, top: f64) -> Markup {
     html! {
         text.name x=(coordinate(LEFT - 8.0)) y=(coordinate(top + LANE * 0.7)) text-anchor="end" { (name) }
         line.lane x1=(coordinate(LEFT)) x2=(coordinate(RIGHT)) y1=(coordinate(top + LANE / 2.0)) y2=(coordinate(top + LANE / 2.0)) {}

@@ -31,7 +31,8 @@ impl Agents {
     /// Fails if a port cannot be bound or a directory cannot be created.
     pub async fn lay_out(
         host: &Host,
-        (group, program): (&Group, &Path),
+        group: &Group,
+        program: &Path,
         count: usize,
         observer: CallObserver,
         arguments: impl Fn(&Path) -> Vec<String>,

@@ -33,7 +33,7 @@ pub async fn get(
     path: &str,
     limit: Duration,
 ) -> Result<Answer, String> {
-    call(host, address, ("GET", path, ""), limit).await
+    call(host, address, "GET", path, "", limit).await
 }
 
 /// Sends a POST request with a JSON `body` to `path` at `address` (`host:port`), with timeout
@@ -45,10 +45,11 @@ pub async fn get(
 pub async fn post(
     host: &Host,
     address: &str,
-    (path, body): (&str, &str),
+    path: &str,
+    body: &str,
     limit: Duration,
 ) -> Result<Answer, String> {
-    call(host, address, ("POST", path, body), limit).await
+    call(host, address, "POST", path, body, limit).await
 }
 
 /// Sends a PUT request with a JSON `body` to `path` at `address` (`host:port`), with timeout
@@ -60,16 +61,19 @@ pub async fn post(
 pub async fn put(
     host: &Host,
     address: &str,
-    (path, body): (&str, &str),
+    path: &str,
+    body: &str,
     limit: Duration,
 ) -> Result<Answer, String> {
-    call(host, address, ("PUT", path, body), limit).await
+    call(host, address, "PUT", path, body, limit).await
 }
 
 async fn call(
     host: &Host,
     address: &str,
-    (method, path, body): (&str, &str, &str),
+    method: &str,
+    path: &str,
+    body: &str,
     limit: Duration,
 ) -> Result<Answer, String> {
     let exchange = async {

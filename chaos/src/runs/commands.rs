@@ -91,7 +91,7 @@ pub async fn commands(
         ["--fake-gpus", "1", "--diagnostic", &diagnostic].map(str::to_owned).into()
     };
     let (count, observer) = (options.agents, Arc::new(|_| ()));
-    let mut agents = Agents::lay_out(host, (&group, &program), count, observer, arguments).await?;
+    let mut agents = Agents::lay_out(host, &group, &program, count, observer, arguments).await?;
     agents.start()?;
     let client = group.client()?;
     for agent in agents.all() {

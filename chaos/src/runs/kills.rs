@@ -118,8 +118,14 @@ pub async fn kills(
     let workload = Workload::start(host, &group, load)?;
     let history = workload.history();
     let (clients, record) = (RegisterClients::of(&group)?, history.recorder());
-    let record = (record, workload.stopwatch());
-    let registers = Registers::start(host, &clients, &fleet, record, RegistersOptions::default());
+    let registers = Registers::start(
+        host,
+        &clients,
+        &fleet,
+        record,
+        workload.stopwatch(),
+        RegistersOptions::default(),
+    );
     let registers = registers.await?;
     let mut gaps = Vec::new();
     let struck = kill_repeatedly(host, &mut group, &history, &options, &mut gaps).await;

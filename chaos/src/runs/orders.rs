@@ -126,7 +126,7 @@ pub async fn orders(
     };
     let ledger = http::get(host, &cloud, "/v1/ledger", CALL_LIMIT).await;
     let ledger = ledger.map_err(|problem| tool(&problem))?.body;
-    Ok(judged(options, (rate_takes, launched.unwrap_or(running), running), &ledger))
+    Ok(judged(options, rate_takes, launched.unwrap_or(running), running, &ledger))
 }
 
 /// Waits for the pool to exist. A new group applies configuration that needs a higher feature level
@@ -162,7 +162,7 @@ async fn slow_down(host: &Host, cloud: &str, latency: Duration) -> Result<(), Ch
         latency.as_millis()
     );
     until(host, "configuration of the cloud's latency", CALL_LIMIT, || async {
-        let answer = http::put(host, cloud, ("/v1/faults", &plan), CALL_LIMIT).await?;
+        let answer = http::put(host, cloud, "/v1/faults", &plan, CALL_LIMIT).await?;
         if answer.status == 200 { Ok(()) } else { Err(answer.body) }
     })
     .await
@@ -203,7 +203,9 @@ pools:
 
 fn judged(
     options: OrdersOptions,
-    (rate_takes, launched, running): (Duration, Duration, Duration),
+    rate_takes: Duration,
+    launched: Duration,
+    running: Duration,
     ledger: &str,
 ) -> OrdersReport {
     let over_percent = 100.0 * (running.as_secs_f64() / rate_takes.as_secs_f64() - 1.0);

@@ -101,13 +101,13 @@ pub async fn outbox(
         Arc::new(move |exchange| seen.note(&exchange))
     };
     let count = options.agents;
-    let mut agents = Agents::lay_out(host, (&group, &program), count, observer, arguments).await?;
+    let mut agents = Agents::lay_out(host, &group, &program, count, observer, arguments).await?;
     let mut written = BTreeSet::new();
     for agent in agents.all() {
         append(&agent.directory, "")?;
     }
     agents.start()?;
-    begin(host, &agents, (&mut written, &seen)).await?;
+    begin(host, &agents, &mut written, &seen).await?;
     agents.cut(true);
     inject_faults(host, &mut agents, options, &mut written).await?;
     agents.start()?;
@@ -140,7 +140,8 @@ fn append(directory: &Path, text: &str) -> Result<(), ChaosError> {
 
 /// Appends XID number `number` to a node's kernel log, in the driver's format.
 fn write_xid(
-    (node, directory): (&str, &Path),
+    node: &str,
+    directory: &Path,
     number: u32,
     written: &mut BTreeSet<(String, String)>,
 ) -> Result<(), ChaosError> {
@@ -160,7 +161,8 @@ fn write_xid(
 async fn begin(
     host: &Host,
     agents: &Agents,
-    (written, seen): (&mut BTreeSet<(String, String)>, &ReportLog),
+    written: &mut BTreeSet<(String, String)>,
+    seen: &ReportLog,
 ) -> Result<(), ChaosError> {
     for agent in agents.all() {
         let queue = agent.directory.join("state/events.queue");
@@ -170,7 +172,7 @@ async fn begin(
         })
         .await?;
         for number in 0..BEFORE {
-            write_xid((&agent.node_id, &agent.directory), number, written)?;
+            write_xid(&agent.node_id, &agent.directory, number, written)?;
         }
     }
     let written = &*written;
@@ -203,7 +205,7 @@ async fn inject_faults(
             if of_round == 0 && agent.process.id().is_none() {
                 agent.process.start()?;
             }
-            write_xid((&agent.node_id, &agent.directory), BEFORE + number, written)?;
+            write_xid(&agent.node_id, &agent.directory, BEFORE + number, written)?;
         }
         if of_round == 0 {
             progress::print_progress(number as usize, options.events as usize, "events per node");

@@ -108,7 +108,7 @@ pub async fn power_loss(
     let done = run.run_rounds(&history).await;
     let history = workload.stop().await;
     run.finish(done, &history, follower).await?;
-    run.save((started, started_unix_ms)).await?;
+    run.save(started, started_unix_ms).await?;
     Ok(Ok(run.report))
 }
 
@@ -290,7 +290,8 @@ impl Run<'_> {
 
     async fn save(
         &mut self,
-        (started, started_unix_ms): (navarch_host::Instant, u64),
+        started: navarch_host::Instant,
+        started_unix_ms: u64,
     ) -> Result<(), ChaosError> {
         let Some(directory) = self.options.record.clone() else { return Ok(()) };
         let PowerLossOptions { victims, rounds, seed, .. } = &self.options;

@@ -45,7 +45,8 @@ pub(super) async fn peace(
     host: &Host,
     replicas: &Group,
     machines: &Machines,
-    (history, issued): (Vec<Event>, Vec<(String, String)>),
+    history: Vec<Event>,
+    issued: Vec<(String, String)>,
 ) -> Result<Evidence, ChaosError> {
     let (client, cloud) = (replicas.client()?, replicas.cloud_address());
     let quiet = until(host, "fleet convergence", CONVERGENCE_TIMEOUT, || async {

@@ -68,9 +68,18 @@ impl ScenarioLoad {
         let mut registers = None;
         if scenario.load.as_ref().is_some_and(|load| load.registers > 0) {
             let (clients, history) = (RegisterClients::of(group)?, workload.history());
-            let record = (history.recorder(), workload.stopwatch());
             let options = RegistersOptions::default();
-            registers = Some(Registers::start(host, &clients, fleet, record, options).await?);
+            registers = Some(
+                Registers::start(
+                    host,
+                    &clients,
+                    fleet,
+                    history.recorder(),
+                    workload.stopwatch(),
+                    options,
+                )
+                .await?,
+            );
         }
         Ok(Self::Clients { workload, registers, follower })
     }
@@ -145,8 +154,8 @@ impl StoppedLoad {
                 Ok(CheckResults { invariants: checked.invariants, violations })
             }
             Self::ScalingLoad { recorder, issued, machines } => {
-                let recorded = (recorder.events(), issued);
-                let evidence = convergence::peace(host, group, &machines, recorded).await?;
+                let evidence =
+                    convergence::peace(host, group, &machines, recorder.events(), issued).await?;
                 let invariants = invariants::judge(&convergence::INVARIANTS, &evidence);
                 Ok(CheckResults { invariants, violations: Vec::new() })
             }

@@ -100,7 +100,7 @@ impl<'a> Cut<'a> {
                 Operation::Write { offset, old_size, old } => {
                     self.damage.unsynced += 1;
                     if let Some(file) = self.files.get(&note.inode) {
-                        undone.push(undo_write(file, note.inode, *offset, (*old_size, old))?);
+                        undone.push(undo_write(file, note.inode, *offset, *old_size, old)?);
                     }
                 }
                 Operation::Truncate { length, old_size, old } => {
@@ -172,7 +172,8 @@ fn undo_write(
     file: &File,
     inode: u64,
     offset: u64,
-    (old_size, old): (u64, &[u8]),
+    old_size: u64,
+    old: &[u8],
 ) -> io::Result<Undone> {
     let size = file.metadata()?.len();
     // The write's extent is the bytes that it replaced, plus any that it appended.

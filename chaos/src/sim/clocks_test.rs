@@ -46,10 +46,10 @@ fn play(wrong_by_ms: i64) {
     let folder = tempfile::tempdir().unwrap();
     let trace = Trace::new(false, None).unwrap();
     let market = CloudModel::new(SharedRng::seeded(7), trace.clone());
-    let replica = |index| Replica::new(index, REPLICAS, folder.path(), (&market, &trace));
+    let replica = |index| Replica::new(index, REPLICAS, folder.path(), &market, &trace);
     let replicas: Vec<_> = (0..REPLICAS).map(replica).collect();
     replicas[0].set_wall_ms(wrong_by_ms);
-    let mut sim = simulation(7, &replicas, (&market, &trace));
+    let mut sim = simulation(7, &replicas, &market, &trace);
     sim.client(CLIENTS, async move {
         let network = Arc::new(SimulatedNetwork::new(CLIENTS, trace));
         let host = Host { clock: Clock::system(), spawner: Arc::new(OneThread), network };

@@ -97,7 +97,8 @@ impl Replica {
         index: usize,
         count: usize,
         directory: &Path,
-        (market, trace): (&CloudModel, &Trace),
+        market: &CloudModel,
+        trace: &Trace,
     ) -> Self {
         let mut initial = String::new();
         for other in 0..count {

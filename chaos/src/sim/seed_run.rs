@@ -93,30 +93,31 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
     let chance = SharedRng::seeded(options.seed ^ 0x5eed);
     let market = CloudModel::new(chance.clone(), trace.clone());
     let replicas: Vec<_> = (0..REPLICAS)
-        .map(|index| Replica::new(index, REPLICAS, folder.path(), (&market, &trace)))
+        .map(|index| Replica::new(index, REPLICAS, folder.path(), &market, &trace))
         .collect();
     if !plan.upgrades.is_empty() {
         replicas.iter().for_each(|replica| replica.set_feature_level(0));
     }
-    let mut sim = simulation(options.seed, &replicas, (&market, &trace));
+    let mut sim = simulation(options.seed, &replicas, &market, &trace);
     let (healed, healing) = watch::channel(false);
     let verdict = Arc::new(Mutex::new(None));
     sim.client(
         CLIENTS,
-        clients((market.clone(), trace.clone(), chance), healing, Arc::clone(&verdict)),
+        clients(market.clone(), trace.clone(), chance, healing, Arc::clone(&verdict)),
     );
     let mut stage = SimCluster::new(sim, replicas, market, trace.clone());
     let simulated = play(&mut stage, &plan, &healed, &verdict)?;
     let judged = verdict.lock().unwrap_or_else(PoisonError::into_inner).take();
     let judgement = judged.ok_or_else(|| tool("the final check did not finish"))??;
-    Ok(outcome(options.seed, &trace, simulated, (judgement, stage)))
+    Ok(outcome(options.seed, &trace, simulated, judgement, stage))
 }
 
 /// Builds a simulation with one host per replica and one host for all nodes.
 pub(super) fn simulation<'a>(
     seed: u64,
     replicas: &[Replica],
-    (market, trace): (&CloudModel, &Trace),
+    market: &CloudModel,
+    trace: &Trace,
 ) -> Sim<'a> {
     let mut sim = Builder::new()
         .rng_seed(seed)
@@ -177,7 +178,8 @@ fn outcome(
     seed: u64,
     trace: &Trace,
     simulated: Duration,
-    (judgement, stage): (CheckResults, SimCluster<'_>),
+    judgement: CheckResults,
+    stage: SimCluster<'_>,
 ) -> SeedOutcome {
     let (faults, stopped) = stage.into_findings();
     let mut violations = judgement.violations;
@@ -217,7 +219,9 @@ async fn nodes(market: CloudModel, trace: Trace) -> turmoil::Result {
 
 /// Runs the host that generates the workload and checks the invariants.
 async fn clients(
-    (market, trace, chance): (CloudModel, Trace, SharedRng),
+    market: CloudModel,
+    trace: Trace,
+    chance: SharedRng,
     healed: watch::Receiver<bool>,
     verdict: Verdict,
 ) -> turmoil::Result {

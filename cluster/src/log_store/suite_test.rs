@@ -36,7 +36,8 @@ impl StoreBuilder<TypeConfig, LogStore, Applier, TempDir> for Builder {
         let (machine, _) = TestMachine::new();
         let applier = Applier::new(
             Box::new(machine),
-            (Arc::default(), u32::MAX),
+            Arc::default(),
+            u32::MAX,
             Arc::clone(&storage.snapshots),
             spawner,
             fatal,

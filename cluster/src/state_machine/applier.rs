@@ -53,7 +53,8 @@ impl Applier {
     /// Wraps an empty `machine`. openraft then installs the newest snapshot and replays the log.
     pub(crate) fn new(
         machine: Box<dyn StateMachine>,
-        (level, highest_level): (Arc<AtomicU32>, u32),
+        level: Arc<AtomicU32>,
+        highest_level: u32,
         snapshots: Arc<SnapshotStore>,
         spawner: Arc<dyn Spawner>,
         fatal: FatalHook,

@@ -38,7 +38,8 @@ fn subject(directory: &Path) -> Subject {
     let (machine, published) = TestMachine::new();
     let applier = Applier::new(
         Box::new(machine),
-        (Arc::default(), u32::MAX),
+        Arc::default(),
+        u32::MAX,
         snapshots,
         SystemSpawner::current(),
         fatal,

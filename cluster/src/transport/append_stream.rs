@@ -32,8 +32,10 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) async fn open<'s, S>(
     mut client: PeerServiceClient<Channel>,
     envelope: peer::Envelope,
-    (peer, clock): (Peer, Clock),
-    (first, input): (AppendRequest, S),
+    peer: Peer,
+    clock: Clock,
+    first: AppendRequest,
+    input: S,
 ) -> Result<AppendResults<'s>, RpcError>
 where
     S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,

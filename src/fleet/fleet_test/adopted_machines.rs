@@ -18,7 +18,7 @@ use super::{
 use crate::{FleetState, InstanceState, LogTime, required_level};
 
 /// Builds a fleet at `level` whose pool `a` has `target` and the running machines `m0`, `m1`, ...
-fn fleet_of(level: u32, pool: PoolSpec, (target, machines): (u32, u32)) -> Fleet {
+fn fleet_of(level: u32, pool: PoolSpec, target: u32, machines: u32) -> Fleet {
     let mut fleet = Fleet::configured();
     for level in 1..=level {
         fleet.accept(Kind::SetLevel(SetLevel { level }));
@@ -72,8 +72,7 @@ fn adoption_creates_no_surplus_and_no_new_vacancy() {
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
     for row @ (spares, target, machines, expected) in table {
-        let mut fleet =
-            fleet_of(2, PoolSpec { spares, ..pool_spec("a", 0, 4) }, (target, machines));
+        let mut fleet = fleet_of(2, PoolSpec { spares, ..pool_spec("a", 0, 4) }, target, machines);
         let missing = |fleet: &Fleet| {
             let wanted = fleet.state.wanted_size(fleet.state.pool("a").unwrap());
             i64::from(wanted) - i64::from(fleet.state.pool_counts("a").size())
@@ -91,7 +90,7 @@ fn adoption_creates_no_surplus_and_no_new_vacancy() {
 
 #[test]
 fn adoption_keeps_pause_and_hold_and_starts_the_scale_down_cooldown() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (1, 1));
+    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     let (pool, hold_until_ms) = ("a".to_owned(), fleet.now_ms + 9_000);
     let hold = ScalePool { pool: pool.clone(), target: 1, hold_until_ms, ..ScalePool::default() };
     fleet.accept(Kind::ScalePool(hold));
@@ -108,15 +107,17 @@ fn adoption_keeps_pause_and_hold_and_starts_the_scale_down_cooldown() {
 #[test]
 fn adoption_by_an_operator_needs_level_2() {
     assert_eq!(required_level(&adopt("own")), 2);
-    let mut fleet = fleet_of(1, pool_spec("a", 0, 4), (0, 0));
+    let mut fleet = fleet_of(1, pool_spec("a", 0, 4), 0, 0);
     fleet.accept(register_plain("own"));
     assert_refused(&mut fleet, machine("own"), "navarch replica level --raise");
 }
 
 #[test]
 fn pool_without_room_refuses_adoption() {
-    for (sizes, part) in [((4, 4), "pool a is full"), ((1, 2), "wait for the scale-down")] {
-        let mut fleet = fleet_of(2, pool_spec("a", 0, 4), sizes);
+    for ((target, machines), part) in
+        [((4, 4), "pool a is full"), ((1, 2), "wait for the scale-down")]
+    {
+        let mut fleet = fleet_of(2, pool_spec("a", 0, 4), target, machines);
         fleet.accept(register_plain("own"));
         assert_refused(&mut fleet, machine("own"), part);
     }
@@ -124,7 +125,7 @@ fn pool_without_room_refuses_adoption() {
 
 #[test]
 fn machine_with_a_record_under_any_provider_is_refused() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (2, 1));
+    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 2, 1);
     fleet.accept(order("booting", "a"));
     fleet.accept(purchase("booting", "m9"));
     for provider in ["cloud", "twin"] {
@@ -137,7 +138,7 @@ fn machine_with_a_record_under_any_provider_is_refused() {
 
 #[test]
 fn machine_that_its_pool_would_replace_is_refused() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (0, 0));
+    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 0, 0);
     for node in ["lost", "ill", "draining"] {
         fleet.accept(register_plain(node));
     }
@@ -163,7 +164,7 @@ fn machine_that_its_pool_would_replace_is_refused() {
 
 #[test]
 fn machine_with_a_quarantined_gpu_is_refused() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (1, 1));
+    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     fail_for_node(&mut fleet, "i0", FailureKind::NodeUnhealthy);
     fleet.accept(super::instances::terminate("i0"));
     fleet.accept(super::instances::gone("i0"));
@@ -173,7 +174,7 @@ fn machine_with_a_quarantined_gpu_is_refused() {
 
 #[test]
 fn adopted_machine_gets_no_preflight_and_is_no_failed_launch() {
-    let mut fleet = fleet_of(2, with_preflight(), (0, 0));
+    let mut fleet = fleet_of(2, with_preflight(), 0, 0);
     fleet.accept(register_plain("own"));
     fleet.accept(adopt("own"));
     assert_eq!(fleet.status("own"), NodeStatus::Active);
@@ -187,7 +188,7 @@ fn adopted_machine_gets_no_preflight_and_is_no_failed_launch() {
 #[test]
 fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
     for (level, expected) in [(1, NodeStatus::Cordoned), (2, NodeStatus::Active)] {
-        let mut fleet = fleet_of(level, with_preflight(), (4, 0));
+        let mut fleet = fleet_of(level, with_preflight(), 4, 0);
         for id in ["early", "late"] {
             fleet.accept(order(id, "a"));
             fleet.accept(purchase(id, &format!("booting-{id}")));
@@ -209,7 +210,7 @@ fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
 
 #[test]
 fn registration_timeout_of_a_booted_machine_restarts_when_adopt_mode_ends() {
-    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), (1, 0));
+    let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 0);
     fleet.accept(order("i1", "a"));
     fleet.accept(purchase("i1", "m1"));
     fleet.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));

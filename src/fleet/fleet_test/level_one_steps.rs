@@ -13,7 +13,8 @@ use super::harness::Fleet;
 pub(super) fn kind(
     verb: u8,
     [one, two, three]: [u8; 3],
-    (node_id, pool): (String, String),
+    node_id: String,
+    pool: String,
     fleet: &Fleet,
 ) -> Kind {
     let reason = if three < 4 { String::new() } else { format!("reason {three}") };

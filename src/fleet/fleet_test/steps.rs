@@ -132,7 +132,7 @@ impl Step {
             // A leader never makes level 1 proposals at level 0.
             _ if fleet.state.level() == 0 => self.digest(fleet),
             verb => {
-                level_one_steps::kind(verb - 52, self.numbers(), (self.node(), self.pool()), fleet)
+                level_one_steps::kind(verb - 52, self.numbers(), self.node(), self.pool(), fleet)
             }
         }
     }

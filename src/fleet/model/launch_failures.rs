@@ -66,7 +66,8 @@ impl LaunchFailures {
         before: Option<&Self>,
         machine: &Instance,
         reason: Arc<str>,
-        (now, first_pause_ms): (LogTime, u64),
+        now: LogTime,
+        first_pause_ms: u64,
     ) -> Self {
         let (machines, tries) = before.map_or((0, 0), |before| (before.machines, before.tries));
         let after = Self {

@@ -18,12 +18,6 @@ pub(super) fn apply(
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
     let next = shared::next_administrative(&node, SchedulingStep::AcceptDrain)?;
     let reason = node.administrative_reason.clone();
-    shared::set_administrative(
-        state,
-        context,
-        &node,
-        (next, &reason),
-        EventKind::NodeDrainAccepted,
-    );
+    shared::set_administrative(state, context, &node, next, &reason, EventKind::NodeDrainAccepted);
     Ok(shared::accepted_node(state, node.id.as_str()))
 }

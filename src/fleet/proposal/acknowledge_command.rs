@@ -45,7 +45,7 @@ pub(super) fn apply(
         })?;
     let after = command.state.next(step);
     if after != command.state {
-        shared::finish_command(state, context, &id, (after, &proposal.output, &proposal.error));
+        shared::finish_command(state, context, &id, after, &proposal.output, &proposal.error);
     }
     Ok(Accepted { command_id: id.to_string(), ..Accepted::default() })
 }

@@ -118,8 +118,13 @@ fn checked(
     let provider_ref = ProviderRef::new(&proposal.provider_ref)?;
     record_purchase::check_price(proposal.price_per_hour)?;
     shared::check_provider(state, &proposal.provider)?;
-    let zone = (proposal.region.as_str(), proposal.zone.as_str());
-    let place = shared::place(state, &proposal.provider, zone, &proposal.instance_type)?;
+    let place = shared::place(
+        state,
+        &proposal.provider,
+        proposal.region.as_str(),
+        proposal.zone.as_str(),
+        &proposal.instance_type,
+    )?;
     if let Some(known) = state.instances.by_ref(&proposal.provider, provider_ref.as_str())
         && known.may_have_machine()
     {

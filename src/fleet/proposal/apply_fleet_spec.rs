@@ -35,7 +35,7 @@ pub(super) fn apply(
     spec.providers.sort_by(|left, right| left.name.cmp(&right.name));
     spec.pools.sort_by(|left, right| left.name.cmp(&right.name));
     spec_check::check(&spec)?;
-    let spec = retirement::with_retiring(state, spec, (proposal.force, context.now))?;
+    let spec = retirement::with_retiring(state, spec, proposal.force, context.now)?;
     spec_check::check_size(&spec)?;
     let mut pools = checked_pools(state, &spec, context)?;
     launch_failures::forget_changed(&mut pools, state.spec.as_deref(), &spec);
@@ -45,7 +45,7 @@ pub(super) fn apply(
         // The change summary is outdated if another configuration was applied after the comparison.
         let compared = proposal.compared_revision == state.spec_revision;
         let changes = if compared { proposal.changes.as_str() } else { "" };
-        emit_events(state, context, (&before, &spec), changes);
+        emit_events(state, context, &before, &spec, changes);
         cancel_replacements(state, context, &before, &spec);
         if before.policy_yaml != spec.policy_yaml {
             state.policy_revision += 1;
@@ -85,7 +85,7 @@ fn checked_pools(
                 let size = state.instances.counts(&after.name).size();
                 match same {
                     true => pool.clone(),
-                    false => changed_pool((pool, size), (known, after), context),
+                    false => changed_pool(pool, size, known, after, context),
                 }
             }
         };
@@ -118,8 +118,10 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
 }
 
 fn changed_pool(
-    (pool, size): (&Pool, u32),
-    (known, spec): (Option<&PoolSpec>, &PoolSpec),
+    pool: &Pool,
+    size: u32,
+    known: Option<&PoolSpec>,
+    spec: &PoolSpec,
     context: &Context<'_>,
 ) -> Arc<Pool> {
     let revision = pool.revision.next();
@@ -176,7 +178,8 @@ fn cancel_replacements(
 fn emit_events(
     state: &FleetState,
     context: &mut Context<'_>,
-    (before, after): (&FleetSpec, &FleetSpec),
+    before: &FleetSpec,
+    after: &FleetSpec,
     changes: &str,
 ) {
     let event = Event::new(EventKind::FleetSpecApplied, Subject::Fleet).reason(changes).change(

@@ -24,10 +24,16 @@ pub(super) fn apply(
         SchedulingState::Draining(_) if state.level() >= 1 => SchedulingState::Cordoned,
         _ => shared::next_administrative(&node, SchedulingStep::Cordon)?,
     };
-    let issued = (proposal.command_id.as_str(), NodeCommandType::Cordon, proposal.parameters);
-    let command = shared::completed_command(state, context, &node, issued)?;
+    let command = shared::completed_command(
+        state,
+        context,
+        &node,
+        proposal.command_id.as_str(),
+        NodeCommandType::Cordon,
+        proposal.parameters,
+    )?;
     let reason = proposal.reason.as_str();
-    shared::set_administrative(state, context, &node, (next, reason), EventKind::NodeCordoned);
+    shared::set_administrative(state, context, &node, next, reason, EventKind::NodeCordoned);
     let accepted = shared::accepted_node(state, node.id.as_str());
     Ok(shared::record_completed(state, command, accepted))
 }

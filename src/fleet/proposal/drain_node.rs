@@ -36,10 +36,16 @@ pub(super) fn apply(
         // No operator cordoned the spare, so it must not stay cordoned after its repair.
         drain.cordoned_before = false;
     }
-    let issued = (proposal.command_id.as_str(), NodeCommandType::Drain, proposal.parameters);
-    let command = shared::completed_command(state, context, &node, issued)?;
+    let command = shared::completed_command(
+        state,
+        context,
+        &node,
+        proposal.command_id.as_str(),
+        NodeCommandType::Drain,
+        proposal.parameters,
+    )?;
     let reason = proposal.reason.as_str();
-    shared::set_administrative(state, context, &node, (next, reason), EventKind::NodeDraining);
+    shared::set_administrative(state, context, &node, next, reason, EventKind::NodeDraining);
     if node.spare_before_drain != node.is_idle_as_spare() {
         state
             .nodes

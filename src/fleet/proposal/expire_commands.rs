@@ -20,7 +20,7 @@ pub(super) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
         };
         let after = command.state.next(CommandStep::Expire);
         let error = "its deadline passed without an acknowledgement";
-        shared::finish_command(state, context, id, (after, "", error));
+        shared::finish_command(state, context, id, after, "", error);
     }
     Accepted { count: due.len() as u64, ..Accepted::default() }
 }

@@ -42,7 +42,7 @@ pub(super) fn apply(
         breaker_changes::check_instance(state, &instance, context.now)?;
     }
     check_node(state, &instance, kind)?;
-    fail(state, context, &instance, (kind, after, &proposal.reason));
+    fail(state, context, &instance, kind, after, &proposal.reason);
     if state.level() == 0 {
         shared::release_replaced(state, context, &instance, "its replacement failed");
     }
@@ -64,12 +64,12 @@ pub(super) fn apply(
         FailureKind::NodeLost => count_replacement(state, context, &instance),
         FailureKind::NodeUnhealthy => {
             count_replacement(state, context, &instance);
-            quarantined_gpus::remember(state, context, (&instance, &proposal.reason));
+            quarantined_gpus::remember(state, context, &instance, &proposal.reason);
         }
         FailureKind::Stale => launch_failures::note(state, context, &instance, &proposal.reason),
         FailureKind::Preflight => {
             launch_failures::note(state, context, &instance, &proposal.reason);
-            quarantined_gpus::remember(state, context, (&instance, &proposal.reason));
+            quarantined_gpus::remember(state, context, &instance, &proposal.reason);
         }
         FailureKind::Unspecified
         | FailureKind::LaunchTimeout
@@ -103,9 +103,10 @@ pub(super) fn fail(
     state: &mut FleetState,
     context: &mut Context<'_>,
     instance: &Instance,
-    failure: (FailureKind, InstanceState, &str),
+    kind: FailureKind,
+    after: InstanceState,
+    reason: &str,
 ) {
-    let (kind, after, reason) = failure;
     let event = Event::new(EventKind::InstanceFailed, Subject::Instance(instance.id.as_str()))
         .reason(reason)
         .change("state", instance.state, after)

@@ -37,7 +37,6 @@ pub(super) fn apply(
         .change("until_ms", gpu.until.as_ms(), "");
     context.emit(event);
     state.given_up_gpus.remove(uuid);
-    let what = (uuid, GpuIncidentKind::Released);
-    gpu_records::note(state, context, what, ("", &proposal.reason));
+    gpu_records::note(state, context, uuid, GpuIncidentKind::Released, "", &proposal.reason);
     Ok(Accepted::default())
 }

@@ -18,8 +18,10 @@ use crate::{
 pub(super) fn note(
     state: &mut FleetState,
     context: &Context<'_>,
-    (gpu, kind): (&str, GpuIncidentKind),
-    (node_id, text): (&str, &str),
+    gpu: &str,
+    kind: GpuIncidentKind,
+    node_id: &str,
+    text: &str,
 ) {
     if state.level() == 0 {
         return;
@@ -53,7 +55,7 @@ pub(super) fn note_faults(
         }
         let gpu = state.gpu_record_key(node, gpu_at(node, &gpus, event.gpu_index));
         let fault = fault(event.kind, event.code);
-        note(state, context, (&gpu, GpuIncidentKind::Fault), (node.id.as_str(), &fault));
+        note(state, context, &gpu, GpuIncidentKind::Fault, node.id.as_str(), &fault);
     }
 }
 
@@ -70,10 +72,11 @@ pub(super) fn note_verdict(
     state: &mut FleetState,
     context: &Context<'_>,
     node: &Node,
-    (event, reason): (Option<&DecidingEvent>, &str),
+    event: Option<&DecidingEvent>,
+    reason: &str,
 ) {
     let gpu = state.gpu_record_key(node, gpu_of(node, event));
-    note(state, context, (&gpu, GpuIncidentKind::Unhealthy), (node.id.as_str(), reason));
+    note(state, context, &gpu, GpuIncidentKind::Unhealthy, node.id.as_str(), reason);
 }
 
 /// Records the result of a repair command, and returns the action and the GPU. Returns `None` for
@@ -81,7 +84,8 @@ pub(super) fn note_verdict(
 pub(super) fn note_repair(
     state: &mut FleetState,
     context: &Context<'_>,
-    (command, end): (&NodeCommand, CommandState),
+    command: &NodeCommand,
+    end: CommandState,
 ) -> Option<(RepairAction, Arc<str>)> {
     let action = command.repair().filter(|_| state.level() > 0)?;
     let node = state.nodes.get(command.node_id.as_str()).cloned()?;
@@ -90,7 +94,7 @@ pub(super) fn note_repair(
         _ => GpuIncidentKind::RepairFailed,
     };
     let gpu = state.gpu_record_key(&node, repaired_gpu(&node));
-    note(state, context, (&gpu, kind), (node.id.as_str(), action.name()));
+    note(state, context, &gpu, kind, node.id.as_str(), action.name());
     Some((action, gpu))
 }
 
@@ -104,7 +108,7 @@ pub(super) fn note_moves(state: &mut FleetState, context: &Context<'_>, id: &Nod
         let last = state.gpu_records.get(&gpu.uuid).and_then(|record| record.incidents().last());
         let moved = last.is_some_and(|last| *last.node_id != *id.as_str());
         if moved && !state.nodes.is_gpu_shared(id, &gpu.uuid) {
-            note(state, context, (&gpu.uuid, GpuIncidentKind::Moved), (id.as_str(), ""));
+            note(state, context, &gpu.uuid, GpuIncidentKind::Moved, id.as_str(), "");
         }
     }
 }

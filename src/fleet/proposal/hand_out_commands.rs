@@ -22,7 +22,7 @@ pub(super) fn apply(
     for command in &open {
         let after = command.state.next(CommandStep::HandOut);
         let output = "handed to an agent that does not acknowledge";
-        shared::finish_command(state, context, &command.id, (after, output, ""));
+        shared::finish_command(state, context, &command.id, after, output, "");
     }
     Ok(Accepted {
         count: open.len() as u64,

@@ -20,5 +20,5 @@ pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    note_hold(&HOLD, (&proposal.pool, &proposal.reason), state, context)
+    note_hold(&HOLD, &proposal.pool, &proposal.reason, state, context)
 }

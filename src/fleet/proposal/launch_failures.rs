@@ -54,8 +54,13 @@ pub(super) fn note(
         return;
     }
     let reason = stored(reason, MAX_REASON_BYTES);
-    let pause = (context.now, state.settings.launch_backoff_ms);
-    let after = LaunchFailures::after(before, instance, reason, pause);
+    let after = LaunchFailures::after(
+        before,
+        instance,
+        reason,
+        context.now,
+        state.settings.launch_backoff_ms,
+    );
     if before.is_none_or(|before| before.until != after.until) {
         let event = Event::new(EventKind::LaunchBackoff, Subject::Pool(pool.name.as_str()))
             .reason(&format!("{} never served ({place}): {}", after.in_a_row(), after.reason))

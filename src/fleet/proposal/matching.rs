@@ -180,8 +180,14 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
         return;
     }
     let reason = format!("it takes work once it has passed {name}");
-    let next = (SchedulingState::Cordoned, reason.as_str());
-    shared::set_administrative(state, context, &node, next, EventKind::NodeCordoned);
+    shared::set_administrative(
+        state,
+        context,
+        &node,
+        SchedulingState::Cordoned,
+        reason.as_str(),
+        EventKind::NodeCordoned,
+    );
     state.nodes.update(node_id.as_str(), |record| record.awaits_preflight = true);
 }
 

@@ -26,7 +26,7 @@ pub(super) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &Node
         return;
     }
     let reason = format!("{found} of {expected} expected GPUs found");
-    latch(state, context, &node, (RULE, &reason, None));
+    latch(state, context, &node, RULE, &reason, None);
 }
 
 /// Latches an unhealthy verdict for a problem found at registration.
@@ -34,7 +34,9 @@ pub(super) fn latch(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    (rule, reason, event): (&str, &str, Option<&DecidingEvent>),
+    rule: &str,
+    reason: &str,
+    event: Option<&DecidingEvent>,
 ) {
     let report = Report {
         checks: HealthStatus::Unknown,

@@ -38,7 +38,7 @@ pub(super) fn apply(
         )));
     }
     let after = changed(&before, forced, context.now);
-    context.emit(event(&key, (&before, &after), &proposal.reason, context.now));
+    context.emit(event(&key, &before, &after, &proposal.reason, context.now));
     let revision = after.revision.0;
     state.breakers.insert(key, Arc::new(after));
     Ok(Accepted { revision, ..Accepted::default() })
@@ -96,12 +96,7 @@ fn changed(before: &Breaker, forced: Option<BreakerOverride>, now: LogTime) -> B
     after
 }
 
-fn event(
-    key: &BreakerKey,
-    (before, after): (&Breaker, &Breaker),
-    reason: &str,
-    now: LogTime,
-) -> Event {
+fn event(key: &BreakerKey, before: &Breaker, after: &Breaker, reason: &str, now: LogTime) -> Event {
     let kind = match after.forced {
         Some(_) => EventKind::BreakerOverridden,
         None => EventKind::BreakerReset,

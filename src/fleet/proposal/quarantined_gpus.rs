@@ -24,7 +24,8 @@ use crate::{
 pub(super) fn remember(
     state: &mut FleetState,
     context: &Context<'_>,
-    (instance, reason): (&Instance, &str),
+    instance: &Instance,
+    reason: &str,
 ) {
     let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
     // A GPU driver failure is no evidence of a hardware fault.
@@ -42,8 +43,14 @@ pub(super) fn remember(
         if is_shared(state, node_id, &uuid) {
             continue;
         }
-        let what = (uuid.as_str(), GpuIncidentKind::Quarantined);
-        gpu_records::note(state, context, what, (node_id.as_str(), reason));
+        gpu_records::note(
+            state,
+            context,
+            uuid.as_str(),
+            GpuIncidentKind::Quarantined,
+            node_id.as_str(),
+            reason,
+        );
         if state.given_up_gpus.len() < MAX_GIVEN_UP_GPUS {
             let quarantine = Quarantine { gpu: gpu.clone(), pool: pool.clone() };
             state.given_up_gpus.insert(Arc::from(uuid), quarantine);
@@ -79,7 +86,9 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
             state,
             context,
             &node,
-            ("quarantined-gpu", &reason, Some(&event)),
+            "quarantined-gpu",
+            &reason,
+            Some(&event),
         );
     }
     let kind = FailureKind::BadGpu;
@@ -88,7 +97,7 @@ pub(super) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
         "GPU {uuid} was given up on with another machine within the last 7 days; if it is well, \
          `navarch gpu forgive {uuid}` lets it back"
     );
-    fail_instance::fail(state, context, &instance, (kind, after, &reason));
+    fail_instance::fail(state, context, &instance, kind, after, &reason);
     fail_instance::open_backoff(state, context, &instance, kind);
 }
 

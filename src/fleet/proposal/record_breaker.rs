@@ -50,7 +50,7 @@ pub(super) fn apply(
         (None, false) => None,
     };
     if let Some(kind) = transition {
-        context.emit(event(kind, &key, (&reason, counts)));
+        context.emit(event(kind, &key, &reason, counts));
     }
     if after != before {
         after.revision = before.revision.next();
@@ -59,7 +59,7 @@ pub(super) fn apply(
     Ok(Accepted { revision: after.revision.0, ..Accepted::default() })
 }
 
-fn event(kind: EventKind, key: &BreakerKey, (reason, counts): (&str, BreakerCounts)) -> Event {
+fn event(kind: EventKind, key: &BreakerKey, reason: &str, counts: BreakerCounts) -> Event {
     let (before, after) = match kind {
         EventKind::BreakerOpened => ("closed", "open"),
         _ => ("open", "closed"),

@@ -22,8 +22,13 @@ pub(super) fn apply(
     let id = InstanceId::new(&proposal.instance_id)?;
     let provider_ref = ProviderRef::new(&proposal.provider_ref)?;
     let pool = PoolName::shared(state.texts.share(&proposal.pool))?;
-    let zone = (proposal.region.as_str(), proposal.zone.as_str());
-    let place = shared::place(state, &proposal.provider, zone, &proposal.instance_type)?;
+    let place = shared::place(
+        state,
+        &proposal.provider,
+        proposal.region.as_str(),
+        proposal.zone.as_str(),
+        &proposal.instance_type,
+    )?;
     let provider = &place.provider;
     let explained = state.instances.by_ref(provider.as_str(), provider_ref.as_str());
     if let Some(instance) = explained.filter(|instance| instance.may_have_machine()) {

@@ -33,7 +33,7 @@ pub(super) fn apply(
         return Ok(shared::accepted_instance(state, instance.id.as_str()));
     }
     clear_backoff(state, &instance, |backoff| !backoff.bad_gpu);
-    record_launch(state, context, &instance, (proposal, provider_ref, after));
+    record_launch(state, context, &instance, proposal, provider_ref, after);
     if after == InstanceState::PendingRegistration {
         settle_join(state, context, instance.id.as_str());
     } else {
@@ -95,9 +95,10 @@ fn record_launch(
     state: &mut FleetState,
     context: &mut Context<'_>,
     instance: &Instance,
-    launch: (&RecordPurchase, ProviderRef, InstanceState),
+    proposal: &RecordPurchase,
+    provider_ref: ProviderRef,
+    after: InstanceState,
 ) {
-    let (proposal, provider_ref, after) = launch;
     let (kind, reason) = if after == InstanceState::Terminating {
         (EventKind::InstanceTerminating, "its machine turned up late")
     } else {

@@ -72,7 +72,7 @@ pub(super) fn apply(
         }
         let by_operator = report.event.is_some_and(|event| !event.requested_by.is_empty());
         if let Some(reason) = latched.filter(|_| !by_operator) {
-            gpu_records::note_verdict(state, context, &node, (report.event, &reason));
+            gpu_records::note_verdict(state, context, &node, report.event, &reason);
             launch_failures::note_node(state, context, &node, &reason);
         }
     }

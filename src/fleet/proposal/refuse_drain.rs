@@ -19,7 +19,7 @@ pub(super) fn apply(
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
     let next = shared::next_administrative(&node, SchedulingStep::RefuseDrain)?;
     let reason = proposal.reason.as_str();
-    shared::set_administrative(state, context, &node, (next, reason), EventKind::NodeDrainRefused);
+    shared::set_administrative(state, context, &node, next, reason, EventKind::NodeDrainRefused);
     if node.is_idle_as_spare() {
         spares::reserve_if_surplus(state, context, node.id.as_str());
     }

@@ -13,7 +13,8 @@ use crate::{model::Instance, outcome::Refusal, state::FleetState, time::LogTime}
 pub(super) fn with_retiring(
     state: &FleetState,
     mut spec: FleetSpec,
-    (force, now): (bool, LogTime),
+    force: bool,
+    now: LogTime,
 ) -> Result<FleetSpec, Refusal> {
     let Some(before) = state.spec.as_deref() else {
         return Ok(spec);

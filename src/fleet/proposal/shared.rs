@@ -102,10 +102,10 @@ pub(super) fn set_administrative(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    next: (SchedulingState, &str),
+    administrative: SchedulingState,
+    reason: &str,
     kind: EventKind,
 ) {
-    let (administrative, reason) = next;
     let reason = stored(reason, MAX_REASON_BYTES);
     let is_same = node.administrative == administrative
         && !node.awaits_preflight
@@ -150,7 +150,7 @@ pub(super) fn terminate_node(
         return;
     }
     if let Ok(next) = node.administrative.next(SchedulingStep::Terminate) {
-        set_administrative(state, context, &node, (next, reason), EventKind::NodeTerminated);
+        set_administrative(state, context, &node, next, reason, EventKind::NodeTerminated);
     }
 }
 
@@ -195,9 +195,10 @@ pub(super) fn completed_command(
     state: &FleetState,
     context: &Context<'_>,
     node: &Node,
-    issued: (&str, NodeCommandType, BTreeMap<String, String>),
+    id: &str,
+    command_type: NodeCommandType,
+    parameters: BTreeMap<String, String>,
 ) -> Result<Option<NodeCommand>, Refusal> {
-    let (id, command_type, parameters) = issued;
     if id.is_empty() {
         return Ok(None);
     }
@@ -245,9 +246,10 @@ pub(super) fn finish_command(
     state: &mut FleetState,
     context: &mut Context<'_>,
     id: &CommandId,
-    end: (CommandState, &str, &str),
+    after: CommandState,
+    output: &str,
+    error: &str,
 ) {
-    let (after, output, error) = end;
     let Some(before) = state.commands.get(id.as_str()).cloned() else {
         return;
     };
@@ -258,7 +260,7 @@ pub(super) fn finish_command(
         command.output = stored(output, limit);
         command.error = stored(error, limit);
     });
-    let repaired = gpu_records::note_repair(state, context, (&before, after));
+    let repaired = gpu_records::note_repair(state, context, &before, after);
     let kind = match after {
         CommandState::Expired => EventKind::CommandExpired,
         CommandState::Queued
@@ -322,7 +324,8 @@ pub(super) fn keep_instance(
 pub(super) fn place(
     state: &mut FleetState,
     provider: &str,
-    (region, zone): (&str, &str),
+    region: &str,
+    zone: &str,
     instance_type: &str,
 ) -> Result<InstanceLocation, Refusal> {
     check_text("region", region)?;
@@ -362,7 +365,8 @@ pub(super) struct Hold {
 /// Sets, changes or clears a hold on the pool `name`.
 pub(super) fn note_hold(
     hold: &Hold,
-    (name, reason): (&str, &str),
+    name: &str,
+    reason: &str,
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {

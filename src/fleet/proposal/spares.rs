@@ -46,7 +46,8 @@ pub(super) fn reserve_if_surplus(
         state,
         context,
         &node,
-        (SchedulingState::Cordoned, &reason),
+        SchedulingState::Cordoned,
+        &reason,
         EventKind::NodeCordoned,
     );
     state.nodes.update(node_id, |record| record.spare_since = Some(context.now));
@@ -95,7 +96,8 @@ pub(super) fn activate(
         state,
         context,
         &node,
-        (SchedulingState::Active, &reason),
+        SchedulingState::Active,
+        &reason,
         EventKind::NodeUncordoned,
     );
     count_activation(state, &node, instance.pool.as_str());

@@ -39,10 +39,16 @@ pub(super) fn apply(
         }
         Err(refusal) => return Err(refusal),
     };
-    let issued = (proposal.command_id.as_str(), NodeCommandType::Uncordon, proposal.parameters);
-    let command = shared::completed_command(state, context, &node, issued)?;
+    let command = shared::completed_command(
+        state,
+        context,
+        &node,
+        proposal.command_id.as_str(),
+        NodeCommandType::Uncordon,
+        proposal.parameters,
+    )?;
     state.end_spare(&node);
-    uncordon(state, context, &node, (next, &proposal.reason, clears));
+    uncordon(state, context, &node, next, &proposal.reason, clears);
     // These nodes have no jobs, so they can become spares. A manually uncordoned node may have
     // jobs, so the controller picks an idle one.
     if proposal.keep_cordon || node.awaits_preflight || node.is_idle_as_spare() {
@@ -56,7 +62,9 @@ fn uncordon(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    (administrative, reason, clears): (SchedulingState, &str, bool),
+    administrative: SchedulingState,
+    reason: &str,
+    clears: bool,
 ) {
     state.nodes.update(node.id.as_str(), |record| {
         record.administrative = administrative;

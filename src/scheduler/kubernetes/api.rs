@@ -191,7 +191,8 @@ impl Api {
     pub(super) async fn patch(
         &self,
         path: &[&str],
-        (patch, body): (Patch, &Value),
+        patch: Patch,
+        body: &Value,
     ) -> Result<Reply, SchedulerError> {
         let kind = match patch {
             Patch::Merge => "application/merge-patch+json",

@@ -38,7 +38,7 @@ pub(super) async fn update_condition(
     let Some(condition) = condition(current, why, &now) else { return Ok(()) };
     let patch = json!({ "status": { "conditions": [condition] } });
     let path = ["api", "v1", "nodes", node, "status"];
-    let reply = api.patch(&path, (Patch::Strategic, &patch)).await?;
+    let reply = api.patch(&path, Patch::Strategic, &patch).await?;
     if reply.status == StatusCode::CONFLICT {
         let message = format!("node {node} was modified concurrently; the update will be retried");
         return Err(SchedulerError::Failed(message));

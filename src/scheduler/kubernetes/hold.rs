@@ -54,7 +54,7 @@ pub(super) async fn set_taint(
             return Ok(());
         }
         let Some(patch) = patch(decode(&reply)?, reason) else { return Ok(()) };
-        let reply = api.patch(&path, (Patch::Merge, &patch)).await?;
+        let reply = api.patch(&path, Patch::Merge, &patch).await?;
         // If another client modified or deleted the node, the loop reads it again.
         if !matches!(reply.status, StatusCode::CONFLICT | StatusCode::NOT_FOUND) {
             return decode::<IgnoredAny>(&reply).map(drop);

@@ -118,7 +118,8 @@ impl Api {
     /// of an error.
     pub(super) async fn change(
         &self,
-        (method, node): (Method, &str),
+        method: Method,
+        node: &str,
         body: Option<&Value>,
         known: &[i64],
     ) -> Result<Option<i64>, SchedulerError> {

@@ -78,14 +78,10 @@ impl Slurm {
     }
 
     /// Sets a node's state and reason. A node that is missing or already resumed is not an error.
-    async fn change(
-        &self,
-        node: &str,
-        (state, reason): (&str, &str),
-    ) -> Result<(), SchedulerError> {
+    async fn change(&self, node: &str, state: &str, reason: &str) -> Result<(), SchedulerError> {
         let body = json!({ "state": [state], "reason": reason });
         let done = [NO_SUCH_NODE, NOT_DRAINED];
-        self.api.change((Method::POST, node), Some(&body), &done).await.map(drop)
+        self.api.change(Method::POST, node, Some(&body), &done).await.map(drop)
     }
 
     /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
@@ -153,7 +149,7 @@ impl Scheduler for Slurm {
             {
                 Ok(())
             }
-            Some(_) => self.change(node, ("DRAIN", &reason)).await,
+            Some(_) => self.change(node, "DRAIN", &reason).await,
             None => Ok(()),
         }
     }
@@ -161,7 +157,7 @@ impl Scheduler for Slurm {
     async fn release(&self, node: &str) -> Result<(), SchedulerError> {
         match self.node(node).await? {
             Some(current) if current.is_held() && current.is_ours() => {
-                self.change(node, ("RESUME", RELEASED)).await
+                self.change(node, "RESUME", RELEASED).await
             }
             _ => Ok(()),
         }
@@ -176,7 +172,7 @@ impl Scheduler for Slurm {
         match self.node(node).await? {
             // The existing reason is kept, even if an operator set it.
             Some(current) if current.is_held() && !current.is_down() => {
-                self.change(node, ("DOWN", &current.reason)).await
+                self.change(node, "DOWN", &current.reason).await
             }
             _ => Ok(()),
         }
@@ -186,7 +182,7 @@ impl Scheduler for Slurm {
         // A node from the configuration file would reappear when slurmctld restarts.
         let Some(current) = self.node(node).await?.filter(Node::is_dynamic) else { return Ok(()) };
         let known = [NO_SUCH_NODE, BUSY];
-        if self.api.change((Method::DELETE, node), None, &known).await? != Some(BUSY) {
+        if self.api.change(Method::DELETE, node, None, &known).await? != Some(BUSY) {
             return Ok(());
         }
         // The machine is gone, so setting the node down terminates its jobs without waiting for
@@ -195,7 +191,7 @@ impl Scheduler for Slurm {
             true => current.reason,
             false => format!("{OWN_REASON}its machine is gone"),
         };
-        self.change(node, ("DOWN", &reason)).await?;
+        self.change(node, "DOWN", &reason).await?;
         Err(SchedulerError::Failed(
             "its jobs are terminating; the node will be removed afterwards".to_owned(),
         ))

@@ -142,8 +142,15 @@ pools:
     let group = Group::start(&turn.host, options).await.unwrap();
     let client = group.client().unwrap();
     // The simulated agent must not boot, because the test starts a real agent for the machine.
-    let fault = ("/v1/admin/cloud-fault", r#"{"kind": "never-boots"}"#);
-    http::put(&turn.host, &group.cloud_address(), fault, LIMIT).await.unwrap();
+    http::put(
+        &turn.host,
+        &group.cloud_address(),
+        "/v1/admin/cloud-fault",
+        r#"{"kind": "never-boots"}"#,
+        LIMIT,
+    )
+    .await
+    .unwrap();
     // A pool with a preflight check is configured only after the group has reached feature level 1.
     let scaled = until(&turn.host, "the pool", LIMIT, || async {
         let scaled = cli_output(&group.addresses().join(","), "pool scale lab --nodes 1").await;

@@ -96,8 +96,15 @@ async fn pools(cli: &Cli<'_>, group: &Group) {
     cli.shows("pool get a", json!({"name": "a", "target": 3})).await;
     cli.shows("pool list", json!([{"name": "a", "size": 3}, {"name": "jobs", "size": 1}])).await;
     // A capacity error pauses launches, which `pool retry` then resumes.
-    let plan = ("/v1/faults", r#"{"faults": [{"kind": "no_capacity"}]}"#);
-    http::put(cli.host(), &group.cloud_address(), plan, LIMIT).await.unwrap();
+    http::put(
+        cli.host(),
+        &group.cloud_address(),
+        "/v1/faults",
+        r#"{"faults": [{"kind": "no_capacity"}]}"#,
+        LIMIT,
+    )
+    .await
+    .unwrap();
     cli.output("pool scale a --nodes 4").await;
     cli.wait("events --kind capacity-backoff", json!([{"subject": "provider/cloud"}])).await;
     cli.causes("pool retry a", "events --subject pool/a", json!([{"kind": "pool-retried"}])).await;

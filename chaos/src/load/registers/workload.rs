@@ -56,7 +56,8 @@ impl Registers {
         host: &Host,
         clients: &RegisterClients,
         fleet: &RegisterFleet,
-        (recorder, stopwatch): (&Recorder, &Stopwatch),
+        recorder: &Recorder,
+        stopwatch: &Stopwatch,
         options: RegistersOptions,
     ) -> Result<Self, ChaosError> {
         let (stop, mut tasks) = (CancellationToken::new(), Vec::new());

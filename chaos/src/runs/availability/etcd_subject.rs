@@ -44,7 +44,7 @@ impl EtcdSubject {
                 (made.path().to_owned(), Some(made))
             }
         };
-        let group = EtcdGroup::start(host, program, &path, (REPLICAS, linked)).await?;
+        let group = EtcdGroup::start(host, program, &path, REPLICAS, linked).await?;
         Ok(Self { group, cut: None, _directory: temporary })
     }
 }

@@ -108,7 +108,7 @@ impl Run<'_> {
         let second = self.options.second_navarch.clone();
         if kind == MeasuredFault::RollingUpgrade && second.is_none() {
             let why = "no second build was passed with --second-navarch".to_owned();
-            return self.leave_out(record, kind, (why, started));
+            return self.leave_out(record, kind, why, started);
         }
         let program = second.as_deref().filter(|_| kind == MeasuredFault::RollingUpgrade);
         let plan = Plan { kind, load, many: self.options.clients, program, started };
@@ -236,7 +236,8 @@ impl Run<'_> {
         &mut self,
         mut record: RunRecord,
         kind: MeasuredFault,
-        (why, started): (String, Instant),
+        why: String,
+        started: Instant,
     ) -> Result<(), ChaosError> {
         self.skip(&record.name, why.clone());
         record.faults.push(skipped(kind, Vec::new(), why));

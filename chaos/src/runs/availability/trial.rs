@@ -118,7 +118,7 @@ impl<S: Subject> Arm<S> {
         results.extend(after);
         let phases = self.phases(&active, injected).await?;
         let healed = self.heal(plan, &active).await?;
-        self.note(plan, &active, (injected, healed));
+        self.note(plan, &active, injected, healed);
         let gap = active.first_write.or_else(|| gap_since(&results, active.at));
         if let (Injection::Injected, Some(first_write)) = (injected, gap) {
             let seen = plan.load == Load::Loaded && !plan.kind.is_graceful();
@@ -205,7 +205,8 @@ impl<S: Subject> Arm<S> {
         &mut self,
         plan: Plan<'_>,
         active: &ActiveFault,
-        (injection, healed): (Injection, Option<Instant>),
+        injection: Injection,
+        healed: Option<Instant>,
     ) {
         let since = |at: Instant| millis_of(at.since(plan.started));
         let why = match injection {

@@ -97,7 +97,7 @@ pub async fn cutoff(
 ) -> Result<CutoffReport, ChaosError> {
     let mut report = CutoffReport { shares: Vec::new(), violations: Vec::new() };
     for (index, percent) in options.shares.iter().enumerate() {
-        let share = one(host, group.clone(), (options.nodes, *percent, options.cut)).await?;
+        let share = one(host, group.clone(), options.nodes, *percent, options.cut).await?;
         report.violations.extend(share.problems(options.nodes, options.cut));
         report.shares.push(share);
         progress::print_progress(index + 1, options.shares.len(), "partitions tested");
@@ -108,7 +108,9 @@ pub async fn cutoff(
 async fn one(
     host: &Host,
     group: GroupOptions,
-    (nodes, percent, cut): (u32, u32, Duration),
+    nodes: u32,
+    percent: u32,
+    cut: Duration,
 ) -> Result<Share, ChaosError> {
     let group = Group::start(host, prepared(group, nodes)).await?;
     let pool = Pool { host, client: group.client()?, cloud: group.cloud_address() };

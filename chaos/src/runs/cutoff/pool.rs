@@ -85,23 +85,25 @@ impl Pool<'_> {
 
     /// Stops the agents of these instances, while the instances keep running.
     pub(super) async fn cut(&self, machines: &[String]) -> Result<(), ChaosError> {
-        self.post_to_each(machines, ("kill", r#"{"machine": "stays"}"#, &[200])).await
+        self.post_to_each(machines, "kill", r#"{"machine": "stays"}"#, &[200]).await
     }
 
     /// Restarts the agents of these instances, ignoring instances that were terminated in the
     /// meantime.
     pub(super) async fn heal(&self, machines: &[String]) -> Result<(), ChaosError> {
-        self.post_to_each(machines, ("revive", "{}", &[200, 404, 409])).await
+        self.post_to_each(machines, "revive", "{}", &[200, 404, 409]).await
     }
 
     async fn post_to_each(
         &self,
         machines: &[String],
-        (verb, body, expected): (&str, &str, &[u16]),
+        verb: &str,
+        body: &str,
+        expected: &[u16],
     ) -> Result<(), ChaosError> {
         let requests = stream::iter(machines).map(|machine| async move {
             let path = format!("/v1/admin/instances/{machine}/{verb}");
-            let answer = http::post(self.host, &self.cloud, (&path, body), CALL_LIMIT).await;
+            let answer = http::post(self.host, &self.cloud, &path, body, CALL_LIMIT).await;
             let answer = answer.map_err(|problem| tool(&problem))?;
             match expected.contains(&answer.status) {
                 true => Ok(()),

@@ -120,7 +120,7 @@ pub async fn silence(
     progress::print_progress(3, STEPS, "silent");
     let healed = host.clock.now();
     network.heal();
-    wait_for_return(host, (&agents, &network), healed, options).await?;
+    wait_for_return(host, &agents, &network, healed, options).await?;
     let all_back = host.clock.now().since(healed);
     // This delay lets the next loss check run, in case it would declare a late node lost.
     host.clock.sleep(options.interval * 3).await;
@@ -150,7 +150,8 @@ pub async fn silence(
 /// Waits until every node has had a heartbeat acknowledged after `healed`.
 async fn wait_for_return(
     host: &Host,
-    (agents, network): (&Agents, &AgentNetwork),
+    agents: &Agents,
+    network: &AgentNetwork,
     healed: Instant,
     options: SilenceOptions,
 ) -> Result<(), ChaosError> {

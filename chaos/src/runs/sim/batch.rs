@@ -53,8 +53,7 @@ pub async fn sim(host: &Host, options: SimOptions) -> Result<SimReport, ChaosErr
     let took = host.clock.now().since(begun);
     repeat(host, &entropy, options.repeat, &mut tally).await?;
     let failed = explain(host, &entropy, &tally).await?;
-    let timing = (started_unix_ms, took, jobs);
-    let report = SimReport::new(&options, tally, failed, timing);
+    let report = SimReport::new(&options, tally, failed, started_unix_ms, took, jobs);
     if let Some(directory) = &options.record {
         report.record.save(directory)?;
     }

@@ -131,7 +131,9 @@ impl SimReport {
         options: &SimOptions,
         tally: Tally,
         failed: Vec<FailedSeed>,
-        (started_unix_ms, took, jobs): (u64, Duration, usize),
+        started_unix_ms: u64,
+        took: Duration,
+        jobs: usize,
     ) -> Self {
         let known: Vec<u64> = known(options).into_iter().collect();
         let all = (tally.outcomes.len() + tally.lost.len()) as u64;

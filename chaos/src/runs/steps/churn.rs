@@ -175,7 +175,7 @@ impl Churn {
     }
 
     async fn post(&self, path: &str, body: &str) -> Option<()> {
-        let answer = http::post(&self.host, &self.cloud, (path, body), LIMIT).await.ok()?;
+        let answer = http::post(&self.host, &self.cloud, path, body, LIMIT).await.ok()?;
         (answer.status == 200).then_some(())
     }
 }

@@ -112,7 +112,7 @@ pub async fn steps(
     let points = CrashPoints::new(folder.path().join("crash-points"))?;
     let first =
         CloudApi::sections(folder.path()).map_err(ChaosError::system("write the join key"))?;
-    let group = prepared(group, &points, (options.cloud, &first));
+    let group = prepared(group, &points, options.cloud, &first);
     let mut group = Group::start(host, group).await?;
     let client = group.client()?;
     let mut run = Run {
@@ -298,7 +298,7 @@ impl Run<'_> {
     async fn set_faults(&self, plan: &str) -> Result<(), ChaosError> {
         let cloud = self.group.cloud_address();
         until(self.host, "configuration of cloud faults", LIMIT, || async {
-            let answer = http::put(self.host, &cloud, ("/v1/faults", plan), LIMIT).await?;
+            let answer = http::put(self.host, &cloud, "/v1/faults", plan, LIMIT).await?;
             if answer.status == 200 { Ok(()) } else { Err(answer.body) }
         })
         .await
@@ -315,11 +315,7 @@ impl Run<'_> {
 }
 
 /// Configures two pools with short timeouts, so that every deadline expires during the run.
-fn prepared(
-    group: GroupOptions,
-    points: &CrashPoints,
-    (api, first): (CloudApi, &str),
-) -> GroupOptions {
+fn prepared(group: GroupOptions, points: &CrashPoints, api: CloudApi, first: &str) -> GroupOptions {
     let server =
         // The breaker is disabled, because dead instances in such small pools would keep it open.
         ["heartbeat_interval: 500ms", "heartbeat_timeout: 2s", "autoscale_interval: 500ms",

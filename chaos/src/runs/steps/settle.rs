@@ -74,7 +74,7 @@ async fn finish_reboots(host: &Host, client: &Client, cloud: &str) -> Result<(),
         let listed = client.call::<ListCommands>(request, &options).await;
         if listed.map_err(|error| error.to_string())?.message.commands.iter().any(is_open_reboot) {
             let path = format!("/v1/admin/instances/{}/revive", node.node_id);
-            http::post(host, cloud, (&path, "{}"), LIMIT).await?;
+            http::post(host, cloud, &path, "{}", LIMIT).await?;
         }
     }
     Ok(())

@@ -309,7 +309,7 @@ impl Inner {
             self.booting.insert(machine.id.clone(), up_ms);
         }
         *self.live_by_pool.entry(pool_of(machine)).or_default() += 1;
-        self.enter(machine, ("POST", Effect::Created), requester);
+        self.enter(machine, "POST", Effect::Created, requester);
     }
 
     fn ended(&mut self, machine: &Machine, method: &str, requester: Requester<'_>) {
@@ -318,15 +318,10 @@ impl Inner {
         if let Some(live) = self.live_by_pool.get_mut(&pool_of(machine)) {
             *live -= 1;
         }
-        self.enter(machine, (method, Effect::Terminated), requester);
+        self.enter(machine, method, Effect::Terminated, requester);
     }
 
-    fn enter(
-        &mut self,
-        machine: &Machine,
-        (method, effect): (&str, Effect),
-        requester: Requester<'_>,
-    ) {
+    fn enter(&mut self, machine: &Machine, method: &str, effect: Effect, requester: Requester<'_>) {
         self.ledger.push(AuditLogEntry {
             seq: self.ledger.len() as u64 + 1,
             at_ms: now_ms(),

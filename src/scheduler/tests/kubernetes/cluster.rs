@@ -78,10 +78,10 @@ impl Cluster {
         let port = free_port();
         let url = format!("https://{LOOPBACK}:{port}");
         let (etcd, store) = start_etcd(&binaries.etcd, folder.path());
-        let api_server = start_api_server(&binaries.api_server, folder.path(), (port, &store));
+        let api_server = start_api_server(&binaries.api_server, folder.path(), port, &store);
         let mut processes = vec![etcd, api_server];
         let client = connect(folder.path(), &url).await;
-        let kubeconfig = kubeconfig((folder.path(), "admin"), &url, ADMIN).display().to_string();
+        let kubeconfig = kubeconfig(folder.path(), "admin", &url, ADMIN).display().to_string();
         let port = free_port().to_string();
         let arguments = ["--kubeconfig", &kubeconfig, "--leader-elect=false", "--bind-address"];
         let arguments = [&arguments[..], &[LOOPBACK, "--secure-port", &port]].concat();
@@ -92,7 +92,7 @@ impl Cluster {
     /// Returns the client under test, authenticated with `token`.
     pub(crate) fn scheduler(&self, token: &str) -> Kubernetes {
         let options = KubernetesOptions {
-            kubeconfig: Some(kubeconfig((self.folder.path(), "navarch"), &self.url, token)),
+            kubeconfig: Some(kubeconfig(self.folder.path(), "navarch", &self.url, token)),
             context: String::new(),
             timeout: Duration::from_secs(30),
             clock: Clock::system(),
@@ -177,7 +177,7 @@ fn start_etcd(program: &Path, folder: &Path) -> (Process, String) {
     (start(program, folder, &arguments), clients)
 }
 
-fn start_api_server(program: &Path, folder: &Path, (port, store): (u16, &str)) -> Process {
+fn start_api_server(program: &Path, folder: &Path, port: u16, store: &str) -> Process {
     let path = |name: &str| folder.join(name).display().to_string();
     let key = path("account.key");
     let made = Command::new("openssl").args(["genrsa", "-out", &key, "2048"]).output().unwrap();
@@ -210,7 +210,7 @@ async fn connect(folder: &Path, url: &str) -> Client {
     for _ in 0..600 {
         clock.sleep(Duration::from_millis(200)).await;
         if admin.is_none() && folder.join("certificates/apiserver.crt").exists() {
-            let access = Access::of_file(&kubeconfig((folder, "admin"), url, ADMIN), "");
+            let access = Access::of_file(&kubeconfig(folder, "admin", url, ADMIN), "");
             admin = access.ok().map(|access| client("test", access.trust).unwrap());
         }
         let Some(client) = &admin else { continue };
@@ -227,7 +227,7 @@ async fn connect(folder: &Path, url: &str) -> Client {
 }
 
 /// Writes a kubeconfig for the given token and returns its path.
-fn kubeconfig((folder, name): (&Path, &str), url: &str, token: &str) -> PathBuf {
+fn kubeconfig(folder: &Path, name: &str, url: &str, token: &str) -> PathBuf {
     let file = folder.join(format!("{name}.kubeconfig"));
     let cluster = json!({ "server": url, "certificate-authority": "certificates/apiserver.crt" });
     let config = json!({
