@@ -14,6 +14,7 @@ mod harness;
 mod instances;
 mod joins;
 mod launches;
+mod level_fields;
 mod level_one_steps;
 mod levels;
 mod liveness;
