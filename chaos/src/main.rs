@@ -231,6 +231,7 @@ async fn run(Arguments { global, command }: Arguments) -> Result<ExitCode, Chaos
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "a table with one arm for each command")]
 async fn run_with_binary(
     host: &Host,
     global: GlobalArguments,
@@ -334,7 +335,7 @@ async fn simulate(
     };
     let runs::SimOptions { only, trace, .. } = options;
     let one = SeedOptions { seed, only, trace, verbose: true, ..SeedOptions::default() };
-    let outcome = match runs::play_here(&one)? {
+    let outcome = match runs::run_in_process(&one)? {
         Some(outcome) => outcome,
         None => runs::replay(host, &one).await?,
     };

@@ -47,7 +47,7 @@ async fn running_command_is_listed_as_delivered_then_succeeded() {
         ["--fake-gpus", "1", "--diagnostic", "slow=/bin/sleep 6"].map(str::to_owned).into()
     };
     let mut agents =
-        Agents::lay_out(&turn.host, &group, program.as_path(), 1, Arc::new(|_| ()), slow)
+        Agents::prepare(&turn.host, &group, program.as_path(), 1, Arc::new(|_| ()), slow)
             .await
             .unwrap();
     agents.start().unwrap();

@@ -16,7 +16,7 @@ async fn connection_limit_reserves_file_descriptors_for_snapshots() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let options = navarch_chaos::proc::GroupOptions { replicas: 1, ..group() };
-    let mut group = Group::lay_out(host, options).unwrap();
+    let mut group = Group::prepare(host, options).unwrap();
     group.set_snapshot_every(0, Some(SNAPSHOT_EVERY)).unwrap();
     group.start_replica(0).unwrap();
     group.wait_all_ready(LIMIT).await.unwrap();

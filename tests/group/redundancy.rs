@@ -86,7 +86,7 @@ async fn stopped_former_leader_is_unreachable_in_every_view() {
     }
     all_views_show(host, &group, &running, &line).await;
 
-    group.bring_back(down, LIMIT).await.unwrap();
+    group.restart_and_wait(down, LIMIT).await.unwrap();
     all_views_show(host, &group, &[down], "one replica may fail").await;
 }
 

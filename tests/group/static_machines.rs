@@ -135,7 +135,7 @@ async fn static_hosts_are_claimed_then_wiped_and_released_across_failover() {
     assert!(hosts.iter().all(HostMachine::is_claimed));
     let leader = group.leader(LIMIT).await.unwrap();
     group.kill(leader).await.unwrap();
-    group.bring_back(leader, LIMIT).await.unwrap();
+    group.restart_and_wait(leader, LIMIT).await.unwrap();
     scale(&turn, &group, 1).await;
     scale(&turn, &group, 2).await;
     scale(&turn, &group, 0).await;

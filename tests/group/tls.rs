@@ -20,7 +20,7 @@ async fn all_replicas_serve_reads_and_writes_over_tls() {
     let directory = tempfile::tempdir().unwrap();
     let certificates = directory.path().join("certificates");
     navarch_cluster::init_tls(&certificates, &["127.0.0.1".to_owned()]).unwrap();
-    let mut group = Group::lay_out(host, options(directory.path(), &certificates)).unwrap();
+    let mut group = Group::prepare(host, options(directory.path(), &certificates)).unwrap();
     for index in 0..group.len() {
         group.start_replica(index).unwrap();
     }
@@ -62,7 +62,7 @@ async fn changed_certificate_is_reloaded_and_invalid_one_is_reported() {
         navarch_cluster::init_tls(made, &["127.0.0.1".to_owned()]).unwrap();
     }
     let options = GroupOptions { replicas: 1, ..options(directory.path(), &certificates) };
-    let mut group = Group::lay_out(&turn.host, options).unwrap();
+    let mut group = Group::prepare(&turn.host, options).unwrap();
     group.start_replica(0).unwrap();
     let status = |ca: &Path| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_navarch"));

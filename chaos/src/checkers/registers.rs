@@ -85,7 +85,7 @@ mod tests {
         Some(Value::Register(Some(value)))
     }
 
-    fn one_after_the_other(steps: &[Answered]) -> Recorder {
+    fn sequential_history(steps: &[Answered]) -> Recorder {
         let recorder = Recorder::default();
         for (operation, value) in steps {
             recorder.invoke(0, 0, operation.clone()).ok(0, value.clone(), None);
@@ -112,14 +112,14 @@ mod tests {
             ("swapped wrongly", Violated, &[(write(1), None), (swap(3, 2), swapped(true))]),
         ];
         for (name, expected, steps) in table {
-            assert_eq!(verdict(&one_after_the_other(steps)), expected, "{name}");
+            assert_eq!(verdict(&sequential_history(steps)), expected, "{name}");
         }
     }
 
     #[test]
     fn reading_old_value_after_new_value_is_a_violation() {
         for (second, expected) in [(1, Held), (0, Violated)] {
-            let recorder = one_after_the_other(&[(write(0), None)]);
+            let recorder = sequential_history(&[(write(0), None)]);
             let open = recorder.invoke(1, 1, write(1));
             recorder.invoke(2, 2, read()).ok(3, shown(1), None);
             recorder.invoke(4, 3, read()).ok(5, shown(second), None);
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn only_write_with_unknown_outcome_may_take_effect_later() {
         let begun = |end: fn(crate::history::OpenCall), reads: &[u64]| {
-            let recorder = one_after_the_other(&[(write(0), None)]);
+            let recorder = sequential_history(&[(write(0), None)]);
             end(recorder.invoke(1, 1, write(1)));
             for value in reads {
                 recorder.invoke(2, 2, read()).ok(3, shown(*value), None);
@@ -149,7 +149,7 @@ mod tests {
 
     #[test]
     fn violation_is_reported_only_for_the_affected_register() {
-        let recorder = one_after_the_other(&[(write(1), None), (read(), shown(1))]);
+        let recorder = sequential_history(&[(write(1), None), (read(), shown(1))]);
         let other = |value| Operation::Write { key: "other".to_owned(), value };
         recorder.invoke(0, 0, other(5)).ok(0, None, None);
         assert_eq!(verdict(&recorder), Held);
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn linearizability_search_timeout_yields_unknown_verdict() {
-        let recorder = one_after_the_other(&[(write(0), None)]);
+        let recorder = sequential_history(&[(write(0), None)]);
         // Forty writes with unknown outcomes and reads that they cannot explain force the search to
         // try every subset.
         for value in 1..=40 {

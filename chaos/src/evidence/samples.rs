@@ -62,7 +62,7 @@ pub(crate) fn evidence_from(journal: Vec<api::FleetEvent>, ledger: Vec<AuditLogE
 
 /// Builds a history in which a client adds `a` to a set and the final scan returns `elements` with
 /// their counts.
-pub(crate) fn added_a_and_found(elements: &[(&str, u64)]) -> Evidence {
+pub(crate) fn set_evidence(elements: &[(&str, u64)]) -> Evidence {
     let recorder = Recorder::default();
     let add = Operation::Add { set: "nodes".to_owned(), element: "a".to_owned() };
     recorder.invoke(0, 0, add).ok(0, None, None);

@@ -26,11 +26,11 @@ impl Fault for ChangedLaunchRequest {
         "cloud-changed-parameters".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        if !stage.has_cloud {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        if !cluster.has_cloud {
             return Ok(InjectOutcome::Skipped("this scenario has no cloud".to_owned()));
         }
-        let entries = ledger(stage).await?;
+        let entries = ledger(cluster).await?;
         let launched = entries.iter().filter(|entry| entry.effect == Effect::Created);
         let Some(key) = launched.filter_map(|entry| entry.idempotency_key.clone()).next_back()
         else {
@@ -38,8 +38,8 @@ impl Fault for ChangedLaunchRequest {
                 "the group has not launched any instances yet".to_owned(),
             ));
         };
-        let url = format!("http://{}", stage.group.cloud_address());
-        let cloud = HttpProvider::new(HttpOptions::new(url, stage.host.clock.clone()));
+        let url = format!("http://{}", cluster.group.cloud_address());
+        let cloud = HttpProvider::new(HttpOptions::new(url, cluster.host.clock.clone()));
         let cloud = cloud.map_err(|error| cloud_error(error.to_string()))?;
         let spec = OrderSpec {
             name: "changed".to_owned(),
@@ -49,10 +49,10 @@ impl Fault for ChangedLaunchRequest {
         };
         let order = Order { instance_id: key.clone(), request_body: spec.request_body() };
         let answer =
-            stage.host.clock.timeout(Duration::from_secs(10), cloud.order(&order, 0)).await;
+            cluster.host.clock.timeout(Duration::from_secs(10), cloud.order(&order, 0)).await;
         match answer {
             Ok(Err(error)) => self.refused = Some(error.to_string()),
-            Ok(Ok(machine)) => stage.violations.push(format!(
+            Ok(Ok(machine)) => cluster.violations.push(format!(
                 "the cloud returned {} for launch request {key} despite changed parameters",
                 machine.id
             )),

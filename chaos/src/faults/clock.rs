@@ -29,27 +29,28 @@ impl Fault for ClockJump {
         self.name.to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         // The leader is the target because its clock timestamps the log entries.
-        let Some(&victim) = KillTarget::Leader.of(stage).await?.first() else {
+        let Some(&victim) = KillTarget::Leader.of(cluster).await?.first() else {
             return Ok(InjectOutcome::Skipped("no leader is running".to_owned()));
         };
-        if let Err(why) = stage.board(victim) {
+        if let Err(why) = cluster.controls(victim) {
             return Ok(InjectOutcome::Skipped(why));
         }
-        self.struck = Some((victim, stage.count(victim, Counter::Shifted)?));
-        let levers =
+        self.struck = Some((victim, cluster.count(victim, Counter::Shifted)?));
+        let switches =
             [(FaultSwitch::StrobeMs, self.strobe_ms), (FaultSwitch::ClockOffsetMs, self.offset_ms)];
-        stage.pull(victim, &levers)?;
-        Ok(InjectOutcome::Injected(stage.names(&[victim])))
+        cluster.set_switches(victim, &switches)?;
+        Ok(InjectOutcome::Injected(cluster.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((victim, before)) = self.struck.take() else {
             return Ok(EffectCheck::No("a shifted clock".to_owned()));
         };
-        let read = stage.count(victim, Counter::Shifted)? > before;
-        stage.pull(victim, &[(FaultSwitch::ClockOffsetMs, 0), (FaultSwitch::StrobeMs, 0)])?;
+        let read = cluster.count(victim, Counter::Shifted)? > before;
+        cluster
+            .set_switches(victim, &[(FaultSwitch::ClockOffsetMs, 0), (FaultSwitch::StrobeMs, 0)])?;
         Ok(EffectCheck::when(read, "readings of the shifted clock"))
     }
 }

@@ -40,11 +40,11 @@ impl CloudApiFault {
         }
     }
 
-    async fn set(&self, stage: &TestCluster, faults: Vec<CloudFault>) -> Result<(), ChaosError> {
+    async fn set(&self, cluster: &TestCluster, faults: Vec<CloudFault>) -> Result<(), ChaosError> {
         let plan = FaultPlan { seed: 0, faults };
         let text = serde_json::to_string(&plan).map_err(|error| cloud_error(error.to_string()))?;
-        let cloud = stage.group.cloud_address();
-        let answer = http::put(&stage.host, &cloud, "/v1/faults", &text, LIMIT).await;
+        let cloud = cluster.group.cloud_address();
+        let answer = http::put(&cluster.host, &cloud, "/v1/faults", &text, LIMIT).await;
         let answer = answer.map_err(cloud_error)?;
         if answer.status == 200 { Ok(()) } else { Err(cloud_error(answer.body)) }
     }
@@ -58,23 +58,23 @@ impl Fault for CloudApiFault {
         format!("cloud-{}", word.replace('_', "-"))
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        if !stage.has_cloud {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        if !cluster.has_cloud {
             return Ok(InjectOutcome::Skipped("this scenario has no cloud".to_owned()));
         }
-        self.since = Some(ledger(stage).await?.last().map_or(0, |entry| entry.seq));
+        self.since = Some(ledger(cluster).await?.last().map_or(0, |entry| entry.seq));
         let delay_ms = millis_of(self.delay);
         let fault = CloudFault { kind: self.kind, rate: 1.0, delay_ms };
-        self.set(stage, vec![fault]).await?;
+        self.set(cluster, vec![fault]).await?;
         Ok(InjectOutcome::Injected(vec!["cloud".to_owned()]))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        self.set(stage, Vec::new()).await?;
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        self.set(cluster, Vec::new()).await?;
         let Some(since) = self.since.take() else {
             return Ok(EffectCheck::No("an active fault plan".to_owned()));
         };
-        let entries = ledger(stage).await?;
+        let entries = ledger(cluster).await?;
         let hit = entries
             .iter()
             .any(|entry| entry.seq > since && self.methods().contains(&&*entry.method));
@@ -84,9 +84,10 @@ impl Fault for CloudApiFault {
 }
 
 /// Fetches the fake cloud's ledger of requests and their effects.
-pub(super) async fn ledger(stage: &TestCluster) -> Result<Vec<AuditLogEntry>, ChaosError> {
-    let cloud = stage.group.cloud_address();
-    let answer = http::get(&stage.host, &cloud, "/v1/ledger", LIMIT).await.map_err(cloud_error)?;
+pub(super) async fn ledger(cluster: &TestCluster) -> Result<Vec<AuditLogEntry>, ChaosError> {
+    let cloud = cluster.group.cloud_address();
+    let answer =
+        http::get(&cluster.host, &cloud, "/v1/ledger", LIMIT).await.map_err(cloud_error)?;
     let lines = answer.body.lines().filter(|line| !line.is_empty());
     let entry =
         |line| serde_json::from_str(line).map_err(|error| cloud_error(format!("{error}: {line}")));

@@ -18,13 +18,13 @@ impl Fault for CrashPoint {
         "crash-point".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(folder) = &stage.crash_points else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let Some(folder) = &cluster.crash_points else {
             return Ok(InjectOutcome::Skipped(
                 "the replicas were started without crash points".to_owned(),
             ));
         };
-        if !stage.has_cloud {
+        if !cluster.has_cloud {
             let why = "leaders reach no crash points without a cloud";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         }
@@ -37,8 +37,8 @@ impl Fault for CrashPoint {
         Ok(InjectOutcome::Injected(self.armed.iter().cloned().collect()))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let Some(folder) = stage.crash_points.clone() else {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        let Some(folder) = cluster.crash_points.clone() else {
             return Ok(EffectCheck::No("crash points".to_owned()));
         };
         let mut passed = 0;
@@ -49,8 +49,8 @@ impl Fault for CrashPoint {
                 Err(error) => return Err(ChaosError::system("disarm a crash point")(error)),
             }
         }
-        let all: Vec<_> = stage.indices().collect();
-        stage.revive(&all)?;
+        let all: Vec<_> = cluster.indices().collect();
+        cluster.revive(&all)?;
         Ok(EffectCheck::when(passed > 0, "a leader reaching an armed crash point"))
     }
 }

@@ -36,7 +36,7 @@ impl DiskFault {
         Self { disk, target, struck: None }
     }
 
-    fn levers(&self) -> &'static [(FaultSwitch, i64)] {
+    fn switches(&self) -> &'static [(FaultSwitch, i64)] {
         match self.disk {
             Disk::SyncError => &[(FaultSwitch::SyncError, EIO)],
             Disk::Full => &[(FaultSwitch::WriteError, ENOSPC)],
@@ -66,32 +66,32 @@ impl Fault for DiskFault {
         format!("{disk}-{}", self.target.word())
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(&victim) = self.target.of(stage).await?.first() else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let Some(&victim) = self.target.of(cluster).await?.first() else {
             return Ok(InjectOutcome::Skipped("no target replica is running".to_owned()));
         };
-        if let Err(why) = stage.board(victim) {
+        if let Err(why) = cluster.controls(victim) {
             return Ok(InjectOutcome::Skipped(why));
         }
-        self.struck = Some((victim, stage.count(victim, self.counter())?));
-        stage.pull(victim, self.levers())?;
-        Ok(InjectOutcome::Injected(stage.names(&[victim])))
+        self.struck = Some((victim, cluster.count(victim, self.counter())?));
+        cluster.set_switches(victim, self.switches())?;
+        Ok(InjectOutcome::Injected(cluster.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((victim, before)) = self.struck.take() else {
             return Ok(EffectCheck::No("an injected disk fault".to_owned()));
         };
-        stage.group.check_exited(victim);
-        let ended = stage.group.process_id(victim).is_none();
-        let met = stage.count(victim, self.counter())? > before;
-        let off: Vec<_> = self.levers().iter().map(|&(lever, _)| (lever, 0)).collect();
-        stage.pull(victim, &off)?;
+        cluster.group.check_exited(victim);
+        let ended = cluster.group.process_id(victim).is_none();
+        let met = cluster.count(victim, self.counter())? > before;
+        let off: Vec<_> = self.switches().iter().map(|&(switch, _)| (switch, 0)).collect();
+        cluster.set_switches(victim, &off)?;
         if self.disk == Disk::SyncError && met && !ended {
-            let name = stage.group.name(victim).to_owned();
-            stage.violations.push(format!("{name} kept running after a log sync failed"));
+            let name = cluster.group.name(victim).to_owned();
+            cluster.violations.push(format!("{name} kept running after a log sync failed"));
         }
-        stage.revive(&[victim])?;
+        cluster.revive(&[victim])?;
         Ok(EffectCheck::when(met, "disk calls affected by the fault"))
     }
 }

@@ -14,14 +14,14 @@ pub trait Fault {
     /// # Errors
     ///
     /// Fails if injection fails for a reason that does not justify skipping the fault.
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError>;
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError>;
 
     /// Heals the fault and reports whether its effect was observed.
     ///
     /// # Errors
     ///
     /// Fails if the fault cannot be healed.
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError>;
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError>;
 }
 
 /// The outcome of injecting a fault.

@@ -22,57 +22,57 @@ impl Fault for FlippedBit {
         "flipped-bit".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let (_, others) = stage.leader_and_others().await?;
-        let Some(&victim) = stage.running(&others).first() else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let (_, others) = cluster.leader_and_others().await?;
+        let Some(&victim) = cluster.running(&others).first() else {
             return Ok(InjectOutcome::Skipped("no follower is running".to_owned()));
         };
-        stage.group.kill(victim).await?;
+        cluster.group.kill(victim).await?;
         self.victim = Some(victim);
-        let flipped = flip(stage, victim);
-        let what = format!("flip a bit in the log of {}", stage.group.name(victim));
+        let flipped = flip(cluster, victim);
+        let what = format!("flip a bit in the log of {}", cluster.group.name(victim));
         flipped.map_err(ChaosError::system(what))?;
         self.flipped = true;
-        Ok(InjectOutcome::Injected(stage.names(&[victim])))
+        Ok(InjectOutcome::Injected(cluster.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(victim) = self.victim.take() else {
             return Ok(EffectCheck::No("a target follower".to_owned()));
         };
-        stage.revive(&[victim])?;
-        if stage.group.wait_ready(victim, LIMIT).await.is_err() {
-            stage.group.check_exited(victim);
-            if stage.group.process_id(victim).is_some() {
-                stage.group.kill(victim).await?;
-                let name = stage.group.name(victim).to_owned();
+        cluster.revive(&[victim])?;
+        if cluster.group.wait_ready(victim, LIMIT).await.is_err() {
+            cluster.group.check_exited(victim);
+            if cluster.group.process_id(victim).is_some() {
+                cluster.group.kill(victim).await?;
+                let name = cluster.group.name(victim).to_owned();
                 let what = format!(
                     "{name} neither became ready nor exited after a bit in its log was flipped"
                 );
-                stage.violations.push(what);
+                cluster.violations.push(what);
             }
-            stage.group.wipe(victim)?;
-            rejoin(stage, victim).await?;
+            cluster.group.wipe(victim)?;
+            rejoin(cluster, victim).await?;
         }
         Ok(EffectCheck::when(self.flipped, "the flipped bit on disk"))
     }
 }
 
 /// Flips a bit in a nonzero byte of the replica's log, and reads it back to verify.
-fn flip(stage: &TestCluster, victim: usize) -> io::Result<()> {
+fn flip(cluster: &TestCluster, victim: usize) -> io::Result<()> {
     const TRIES: usize = 10_000;
-    let path = stage.group.data_dir(victim).join("log").join("db");
+    let path = cluster.group.data_dir(victim).join("log").join("db");
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let length = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
     for _ in 0..TRIES {
-        let at = u64::try_from(stage.chance.below(length)).unwrap_or(0);
+        let at = u64::try_from(cluster.rng.below(length)).unwrap_or(0);
         let mut byte = [0];
         file.read_exact_at(&mut byte, at)?;
         // Much of the file may be preallocated space, which is all zeros.
         if byte[0] == 0 {
             continue;
         }
-        let flipped = [byte[0] ^ (1 << stage.chance.below(8))];
+        let flipped = [byte[0] ^ (1 << cluster.rng.below(8))];
         file.write_all_at(&flipped, at)?;
         file.read_exact_at(&mut byte, at)?;
         if byte == flipped {

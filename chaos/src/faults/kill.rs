@@ -28,20 +28,20 @@ impl KillTarget {
     }
 
     /// Returns the indices of the running replicas that match this target.
-    pub(super) async fn of(self, stage: &TestCluster) -> Result<Vec<usize>, ChaosError> {
+    pub(super) async fn of(self, cluster: &TestCluster) -> Result<Vec<usize>, ChaosError> {
         if self == Self::All {
-            return Ok(stage.running(&stage.indices().collect::<Vec<_>>()));
+            return Ok(cluster.running(&cluster.indices().collect::<Vec<_>>()));
         }
-        let (leader, others) = stage.leader_and_others().await?;
+        let (leader, others) = cluster.leader_and_others().await?;
         let victims = match self {
             Self::Leader | Self::All => vec![leader],
             Self::Follower => others.into_iter().take(1).collect(),
             Self::Majority => {
-                let further = others.into_iter().take(stage.group.len() / 2);
+                let further = others.into_iter().take(cluster.group.len() / 2);
                 std::iter::once(leader).chain(further).collect()
             }
         };
-        Ok(stage.running(&victims))
+        Ok(cluster.running(&victims))
     }
 }
 
@@ -63,17 +63,17 @@ impl Fault for Kill {
         format!("kill-{}", self.target.word())
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        self.victims = self.target.of(stage).await?;
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        self.victims = self.target.of(cluster).await?;
         for &victim in &self.victims {
             // `kill` waits for the process to exit, which confirms the fault's effect.
-            stage.group.kill(victim).await?;
+            cluster.group.kill(victim).await?;
         }
-        Ok(InjectOutcome::Injected(stage.names(&self.victims)))
+        Ok(InjectOutcome::Injected(cluster.names(&self.victims)))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        stage.revive(&self.victims)?;
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        cluster.revive(&self.victims)?;
         Ok(EffectCheck::when(!self.victims.is_empty(), "a running replica to kill"))
     }
 }

@@ -21,31 +21,31 @@ impl Fault for WipedReplica {
         "wiped-replica".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let (_, others) = stage.leader_and_others().await?;
-        let Some(&victim) = stage.running(&others).first() else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let (_, others) = cluster.leader_and_others().await?;
+        let Some(&victim) = cluster.running(&others).first() else {
             return Ok(InjectOutcome::Skipped("no follower is running".to_owned()));
         };
-        stage.group.kill(victim).await?;
-        stage.group.wipe(victim)?;
+        cluster.group.kill(victim).await?;
+        cluster.group.wipe(victim)?;
         self.victim = Some(victim);
-        Ok(InjectOutcome::Injected(stage.names(&[victim])))
+        Ok(InjectOutcome::Injected(cluster.names(&[victim])))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(victim) = self.victim.take() else {
             return Ok(EffectCheck::No("a wiped replica".to_owned()));
         };
-        rejoin(stage, victim).await?;
+        rejoin(cluster, victim).await?;
         Ok(EffectCheck::Yes)
     }
 }
 
 /// Removes the wiped replica `victim` from the group and adds it again with a new ID.
-pub(super) async fn rejoin(stage: &mut TestCluster, victim: usize) -> Result<(), ChaosError> {
-    stage.group.remove_member(victim, LIMIT).await?;
-    stage.revive(&[victim])?;
-    stage.group.add_voter(victim, LIMIT).await
+pub(super) async fn rejoin(cluster: &mut TestCluster, victim: usize) -> Result<(), ChaosError> {
+    cluster.group.remove_member(victim, LIMIT).await?;
+    cluster.revive(&[victim])?;
+    cluster.group.add_voter(victim, LIMIT).await
 }
 
 /// Adds a replica to the group, and removes it when the fault is healed.
@@ -60,24 +60,24 @@ impl Fault for MembershipChange {
         "membership-change".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         if self.joined.is_some() {
             return Ok(InjectOutcome::Skipped(
                 "the previously added replica has not been removed yet".to_owned(),
             ));
         }
-        let index = stage.group.start_another()?;
+        let index = cluster.group.start_another()?;
         self.joined = Some(index);
-        stage.group.add_voter(index, LIMIT).await?;
-        Ok(InjectOutcome::Injected(stage.names(&[index])))
+        cluster.group.add_voter(index, LIMIT).await?;
+        Ok(InjectOutcome::Injected(cluster.names(&[index])))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some(index) = self.joined.take() else {
             return Ok(EffectCheck::No("an added replica".to_owned()));
         };
-        stage.group.remove_member(index, LIMIT).await?;
-        stage.group.retire_last();
+        cluster.group.remove_member(index, LIMIT).await?;
+        cluster.group.retire_last();
         Ok(EffectCheck::Yes)
     }
 }

@@ -44,12 +44,12 @@ pub use test_cluster::TestCluster;
 const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 
 /// Returns whether a replica outside `struck` becomes leader in a term later than `term`.
-async fn elected_since(stage: &TestCluster, struck: &[usize], term: u64) -> bool {
-    let others: Vec<_> = stage.indices().filter(|index| !struck.contains(index)).collect();
+async fn elected_since(cluster: &TestCluster, struck: &[usize], term: u64) -> bool {
+    let others: Vec<_> = cluster.indices().filter(|index| !struck.contains(index)).collect();
     let elected =
-        crate::until(&stage.host, "election of another leader", ELECTION_LIMIT, || async {
+        crate::until(&cluster.host, "election of another leader", ELECTION_LIMIT, || async {
             for &index in &others {
-                let view = stage.group.view(index).await;
+                let view = cluster.group.view(index).await;
                 if view.is_ok_and(|view| view.leads() && view.term > term) {
                     return Ok(());
                 }

@@ -44,14 +44,14 @@ impl PartitionScope {
     }
 
     /// Returns whether the partition separates the leader from the majority, forcing an election.
-    fn deposes(self) -> bool {
+    fn forces_election(self) -> bool {
         matches!(self, Self::IsolateLeader | Self::LeaderInMinority)
     }
 
-    fn roads(self, leader: usize, others: &[usize]) -> BTreeSet<(LinkEndpoint, LinkEndpoint)> {
+    fn routes(self, leader: usize, others: &[usize]) -> BTreeSet<(LinkEndpoint, LinkEndpoint)> {
         let count = others.len() + 1;
         let one = [LinkEndpoint::Replica(leader)];
-        let rest = TestCluster::parties(others);
+        let rest = TestCluster::endpoints(others);
         let all: Vec<_> = one.iter().chain(&rest).copied().collect();
         let outside = [LinkEndpoint::Clients, LinkEndpoint::Nodes, LinkEndpoint::Cloud];
         match self {
@@ -127,32 +127,33 @@ impl Fault for Partition {
         self.name.to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        if self.scope.needs_cloud() && !stage.has_cloud {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        if self.scope.needs_cloud() && !cluster.has_cloud {
             return Ok(InjectOutcome::Skipped("this scenario has no cloud".to_owned()));
         }
-        let (leader, mut others) = stage.leader_and_others().await?;
-        others.truncate(stage.group.len() - 1);
-        let term = stage.group.view(leader).await.map_or(0, |view| view.term);
-        let roads = self.scope.roads(leader, &others);
-        let Some(links) = stage.group.links() else {
+        let (leader, mut others) = cluster.leader_and_others().await?;
+        others.truncate(cluster.group.len() - 1);
+        let term = cluster.group.view(leader).await.map_or(0, |view| view.term);
+        let routes = self.scope.routes(leader, &others);
+        let Some(links) = cluster.group.links() else {
             return Ok(InjectOutcome::Skipped("the group was started without proxies".to_owned()));
         };
-        let targets = roads.iter().map(|(from, to)| format!("{from}>{to}")).collect();
-        let (id, touch) = links.add(Rule { roads, effect: self.effect });
-        self.begun = Some((id, touch, leader, term));
+        let targets = routes.iter().map(|(from, to)| format!("{from}>{to}")).collect();
+        let (id, hits) = links.add(Rule { routes, effect: self.effect });
+        self.begun = Some((id, hits, leader, term));
         Ok(InjectOutcome::Injected(targets))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let Some((id, touch, leader, term)) = self.begun.take() else {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        let Some((id, hits, leader, term)) = self.begun.take() else {
             return Ok(EffectCheck::No("an active network rule".to_owned()));
         };
-        let deposed = !self.scope.deposes() || elected_since(stage, &[leader], term).await;
-        if let Some(links) = stage.group.links() {
+        let deposed =
+            !self.scope.forces_election() || elected_since(cluster, &[leader], term).await;
+        if let Some(links) = cluster.group.links() {
             links.remove(id);
         }
-        if touch.count() == 0 {
+        if hits.count() == 0 {
             return Ok(EffectCheck::No("traffic that matched the rule".to_owned()));
         }
         Ok(EffectCheck::when(deposed, "a new leader on the majority side"))
@@ -164,8 +165,8 @@ mod tests {
     use super::*;
 
     fn cut(scope: PartitionScope, leader: usize, others: &[usize]) -> Vec<String> {
-        let roads = scope.roads(leader, others);
-        roads.iter().map(|(from, to)| format!("{from}>{to}")).collect()
+        let routes = scope.routes(leader, others);
+        routes.iter().map(|(from, to)| format!("{from}>{to}")).collect()
     }
 
     #[test]

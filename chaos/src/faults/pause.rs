@@ -16,21 +16,21 @@ impl Fault for PauseLeader {
         "pause-leader".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let leader = stage.leader().await?;
-        let term = stage.group.view(leader).await.map_or(0, |view| view.term);
-        stage.group.pause(leader)?;
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let leader = cluster.leader().await?;
+        let term = cluster.group.view(leader).await.map_or(0, |view| view.term);
+        cluster.group.pause(leader)?;
         self.leader = Some((leader, term));
-        Ok(InjectOutcome::Injected(stage.names(&[leader])))
+        Ok(InjectOutcome::Injected(cluster.names(&[leader])))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let Some((paused, term)) = self.leader.take() else {
             return Ok(EffectCheck::No("a paused leader".to_owned()));
         };
         let sought = "a new leader during the pause (the pause must outlast the leader's lease)";
-        let seen = super::elected_since(stage, &[paused], term).await;
-        stage.group.resume(paused)?;
+        let seen = super::elected_since(cluster, &[paused], term).await;
+        cluster.group.resume(paused)?;
         Ok(EffectCheck::when(seen, sought))
     }
 }

@@ -3,7 +3,7 @@ use async_trait::async_trait;
 use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::{
     error::ChaosError,
-    shim::{Cut, Damage, UnsyncedWrites},
+    shim::{Damage, PowerCut, UnsyncedWrites},
 };
 
 /// The replicas that lose power.
@@ -59,37 +59,37 @@ impl Fault for PowerLoss {
         self.name.to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         let count = match self.who {
             PowerLossTarget::One => 1,
             PowerLossTarget::Two => 2,
-            PowerLossTarget::All => stage.group.len(),
+            PowerLossTarget::All => cluster.group.len(),
         };
-        let (leader, mut order) = stage.leader_and_others().await?;
-        order.insert(stage.chance.below(order.len() + 1), leader);
-        self.victims = stage.running(&order);
+        let (leader, mut order) = cluster.leader_and_others().await?;
+        order.insert(cluster.rng.below(order.len() + 1), leader);
+        self.victims = cluster.running(&order);
         self.victims.truncate(count);
-        if let Some(Err(why)) = self.victims.first().map(|&victim| stage.board(victim)) {
+        if let Some(Err(why)) = self.victims.first().map(|&victim| cluster.controls(victim)) {
             return Ok(InjectOutcome::Skipped(why));
         }
         for &victim in &self.victims {
-            stage.group.pause(victim)?;
+            cluster.group.pause(victim)?;
         }
         for &victim in &self.victims {
-            stage.group.kill(victim).await?;
+            cluster.group.kill(victim).await?;
         }
-        Ok(InjectOutcome::Injected(stage.names(&self.victims)))
+        Ok(InjectOutcome::Injected(cluster.names(&self.victims)))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         for &victim in &self.victims {
-            let survivors = self.survivors.unwrap_or_else(|| UnsyncedWrites::draw(&stage.chance));
-            let Some(board) = stage.group.board(victim) else { continue };
-            let made = Cut::make(board, &stage.chance, survivors);
-            let what = format!("simulate power loss on {}", stage.group.name(victim));
+            let survivors = self.survivors.unwrap_or_else(|| UnsyncedWrites::draw(&cluster.rng));
+            let Some(controls) = cluster.group.controls(victim) else { continue };
+            let made = PowerCut::make(controls, &cluster.rng, survivors);
+            let what = format!("simulate power loss on {}", cluster.group.name(victim));
             self.damage.push(made.map_err(ChaosError::system(what))?);
         }
-        stage.revive(&self.victims)?;
+        cluster.revive(&self.victims)?;
         let lost = self.damage.iter().any(|damage| damage.unsynced + damage.unsynced_names > 0);
         Ok(EffectCheck::when(lost, "unsynced data at the time of the power loss"))
     }

@@ -17,12 +17,12 @@ impl Fault for RollingRestart {
         "rolling-restart".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let all: Vec<_> = stage.indices().collect();
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let all: Vec<_> = cluster.indices().collect();
         for &index in &all {
-            restart(stage, index).await?;
+            restart(cluster, index).await?;
         }
-        Ok(InjectOutcome::Injected(stage.names(&all)))
+        Ok(InjectOutcome::Injected(cluster.names(&all)))
     }
 
     async fn heal(&mut self, _: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
@@ -43,41 +43,41 @@ impl Fault for TwoVersions {
         "two-versions".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(other) = stage.other_program.clone() else {
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let Some(other) = cluster.other_program.clone() else {
             let why = "no second build is configured; pass one with --other-navarch";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         };
-        let (_, others) = stage.leader_and_others().await?;
+        let (_, others) = cluster.leader_and_others().await?;
         // Only a minority switches builds, so that both versions take part in voting.
-        for &index in others.iter().take(stage.group.len() / 2) {
+        for &index in others.iter().take(cluster.group.len() / 2) {
             self.changed.push(index);
-            change(stage, index, &other).await?;
+            change(cluster, index, &other).await?;
         }
-        Ok(InjectOutcome::Injected(stage.names(&self.changed)))
+        Ok(InjectOutcome::Injected(cluster.names(&self.changed)))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let program = stage.program.clone();
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        let program = cluster.program.clone();
         for index in std::mem::take(&mut self.changed) {
-            change(stage, index, &program).await?;
+            change(cluster, index, &program).await?;
         }
         Ok(EffectCheck::Yes)
     }
 }
 
 pub(super) async fn change(
-    stage: &mut TestCluster,
+    cluster: &mut TestCluster,
     index: usize,
     program: &Path,
 ) -> Result<(), ChaosError> {
     // The new binary takes effect only when the replica next starts.
-    stage.group.run_from(index, program);
-    restart(stage, index).await
+    cluster.group.run_from(index, program);
+    restart(cluster, index).await
 }
 
 /// Stops replica `index` with SIGTERM, restarts it, and waits until it is ready.
-pub(super) async fn restart(stage: &mut TestCluster, index: usize) -> Result<(), ChaosError> {
-    stage.group.terminate(index).await?;
-    stage.group.bring_back(index, LIMIT).await
+pub(super) async fn restart(cluster: &mut TestCluster, index: usize) -> Result<(), ChaosError> {
+    cluster.group.terminate(index).await?;
+    cluster.group.restart_and_wait(index, LIMIT).await
 }

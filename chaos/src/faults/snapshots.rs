@@ -28,29 +28,29 @@ impl Fault for FrequentSnapshots {
         "frequent-snapshots".to_owned()
     }
 
-    async fn inject(&mut self, stage: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let victims: Vec<_> = stage.indices().collect();
+    async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
+        let victims: Vec<_> = cluster.indices().collect();
         for &index in &victims {
-            stage.group.set_snapshot_every(index, Some(EVERY))?;
+            cluster.group.set_snapshot_every(index, Some(EVERY))?;
             self.struck.insert(index, u64::MAX);
-            let before = last_in_snapshot(stage, index).await?;
-            restart(stage, index).await?;
-            self.struck.insert(index, first_after(stage, index, before).await?);
+            let before = last_in_snapshot(cluster, index).await?;
+            restart(cluster, index).await?;
+            self.struck.insert(index, first_after(cluster, index, before).await?);
         }
-        Ok(InjectOutcome::Injected(stage.names(&victims)))
+        Ok(InjectOutcome::Injected(cluster.names(&victims)))
     }
 
-    async fn heal(&mut self, stage: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+    async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
         let (struck, mut written) = (std::mem::take(&mut self.struck), true);
         // All settings are reset before any restart, so that a failed restart leaves no replica
         // misconfigured.
         for (&index, first) in &struck {
-            let last = last_in_snapshot(stage, index).await;
+            let last = last_in_snapshot(cluster, index).await;
             written &= last.is_ok_and(|last| last > first.saturating_add(EVERY));
-            stage.group.set_snapshot_every(index, None)?;
+            cluster.group.set_snapshot_every(index, None)?;
         }
         for index in struck.into_keys() {
-            restart(stage, index).await?;
+            restart(cluster, index).await?;
         }
         Ok(EffectCheck::when(written, "several snapshots on each replica"))
     }
@@ -58,9 +58,9 @@ impl Fault for FrequentSnapshots {
 
 /// Waits for a snapshot past index `before` and returns its index. That snapshot is due
 /// immediately, so it does not show that the new interval works.
-async fn first_after(stage: &TestCluster, index: usize, before: u64) -> Result<u64, ChaosError> {
-    until(&stage.host, "a snapshot", LIMIT, || async {
-        let last = last_in_snapshot(stage, index).await.map_err(|error| error.to_string())?;
+async fn first_after(cluster: &TestCluster, index: usize, before: u64) -> Result<u64, ChaosError> {
+    until(&cluster.host, "a snapshot", LIMIT, || async {
+        let last = last_in_snapshot(cluster, index).await.map_err(|error| error.to_string())?;
         if last > before {
             Ok(last)
         } else {
@@ -70,15 +70,15 @@ async fn first_after(stage: &TestCluster, index: usize, before: u64) -> Result<u
     .await
 }
 
-async fn last_in_snapshot(stage: &TestCluster, index: usize) -> Result<u64, ChaosError> {
-    let address = stage.group.address(index);
-    let metric = http::get(&stage.host, address, "/metrics", LIMIT).await.and_then(|answer| {
+async fn last_in_snapshot(cluster: &TestCluster, index: usize) -> Result<u64, ChaosError> {
+    let address = cluster.group.address(index);
+    let metric = http::get(&cluster.host, address, "/metrics", LIMIT).await.and_then(|answer| {
         let value = answer.body.lines().find_map(|line| line.strip_prefix(METRIC));
         let value = value.and_then(|value| value.trim().parse().ok());
         value.ok_or_else(|| format!("no `{METRIC}` in {} {}", answer.status, answer.body))
     });
     metric.map_err(|problem| ChaosError::Tool {
-        program: stage.group.name(index).to_owned(),
+        program: cluster.group.name(index).to_owned(),
         problem,
     })
 }

@@ -19,7 +19,7 @@ pub struct TestCluster {
     /// The replica processes.
     pub group: Group,
     /// The random number generator that faults use.
-    pub chance: SharedRng,
+    pub rng: SharedRng,
     /// A second build of the binary, for mixed-version groups.
     pub other_program: Option<PathBuf>,
     /// The binary that the group started with.
@@ -53,7 +53,7 @@ impl TestCluster {
         let leader = self.leader().await?;
         let mut others: Vec<_> = self.indices().filter(|&index| index != leader).collect();
         for last in (1..others.len()).rev() {
-            others.swap(last, self.chance.below(last + 1));
+            others.swap(last, self.rng.below(last + 1));
         }
         Ok((leader, others))
     }
@@ -75,7 +75,7 @@ impl TestCluster {
     }
 
     /// Converts replica indices to network endpoints.
-    pub fn parties(indices: &[usize]) -> Vec<LinkEndpoint> {
+    pub fn endpoints(indices: &[usize]) -> Vec<LinkEndpoint> {
         indices.iter().map(|&index| LinkEndpoint::Replica(index)).collect()
     }
 
@@ -96,8 +96,8 @@ impl TestCluster {
 
     /// Returns the shim's fault controls for replica `index`, or the reason why they are
     /// unavailable.
-    pub fn board(&self, index: usize) -> Result<&FaultControls, String> {
-        self.group.board(index).ok_or_else(|| self.no_shim.clone())
+    pub fn controls(&self, index: usize) -> Result<&FaultControls, String> {
+        self.group.controls(index).ok_or_else(|| self.no_shim.clone())
     }
 
     /// Sets fault switches in the shim of replica `index`.
@@ -105,10 +105,14 @@ impl TestCluster {
     /// # Errors
     ///
     /// Fails if the control file cannot be written.
-    pub fn pull(&self, index: usize, levers: &[(FaultSwitch, i64)]) -> Result<(), ChaosError> {
-        let Some(board) = self.group.board(index) else { return Ok(()) };
-        let pulled = levers.iter().try_for_each(|&(lever, value)| board.pull(lever, value));
-        pulled.map_err(ChaosError::system(format!(
+    pub fn set_switches(
+        &self,
+        index: usize,
+        switches: &[(FaultSwitch, i64)],
+    ) -> Result<(), ChaosError> {
+        let Some(controls) = self.group.controls(index) else { return Ok(()) };
+        let result = switches.iter().try_for_each(|&(switch, value)| controls.set(switch, value));
+        result.map_err(ChaosError::system(format!(
             "set fault switches of {}",
             self.group.name(index)
         )))
@@ -120,8 +124,8 @@ impl TestCluster {
     ///
     /// Fails if the counter cannot be read.
     pub fn count(&self, index: usize, counter: Counter) -> Result<u64, ChaosError> {
-        let Some(board) = self.group.board(index) else { return Ok(0) };
+        let Some(controls) = self.group.controls(index) else { return Ok(0) };
         let what = format!("read counters of {}", self.group.name(index));
-        board.count(counter).map_err(ChaosError::system(what))
+        controls.count(counter).map_err(ChaosError::system(what))
     }
 }

@@ -26,7 +26,7 @@ impl Invariant for AppliedOnce {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::added_a_and_found,
+        evidence::samples::set_evidence,
         record::Verdict::{self, Held, Violated},
     };
 
@@ -34,7 +34,7 @@ mod tests {
     fn element_applied_twice_is_a_violation() {
         let table: [(&[(&str, u64)], Verdict); 2] = [(&[("a", 1)], Held), (&[("a", 2)], Violated)];
         for (elements, expected) in table {
-            assert_eq!(AppliedOnce.check(&added_a_and_found(elements)).verdict(), expected);
+            assert_eq!(AppliedOnce.check(&set_evidence(elements)).verdict(), expected);
         }
     }
 }

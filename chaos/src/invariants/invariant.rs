@@ -18,8 +18,8 @@ pub trait Invariant: Sync {
 
 /// Checks each of `invariants` against `evidence` and returns the results in the same order.
 pub fn judge(invariants: &[&dyn Invariant], evidence: &Evidence) -> Vec<InvariantRecord> {
-    let judged = |invariant: &&dyn Invariant| invariant.check(evidence).record(invariant.name());
-    invariants.iter().map(judged).collect()
+    let check = |invariant: &&dyn Invariant| invariant.check(evidence).record(invariant.name());
+    invariants.iter().map(check).collect()
 }
 
 /// Returns a message for each violated invariant, prefixed with its name.

@@ -26,7 +26,7 @@ impl Invariant for NoPhantom {
 mod tests {
     use super::*;
     use crate::{
-        evidence::samples::added_a_and_found,
+        evidence::samples::set_evidence,
         record::Verdict::{self, Held, Violated},
     };
 
@@ -35,7 +35,7 @@ mod tests {
         let table: [(&[(&str, u64)], Verdict); 2] =
             [(&[("a", 1)], Held), (&[("a", 1), ("b", 1)], Violated)];
         for (elements, expected) in table {
-            assert_eq!(NoPhantom.check(&added_a_and_found(elements)).verdict(), expected);
+            assert_eq!(NoPhantom.check(&set_evidence(elements)).verdict(), expected);
         }
     }
 }

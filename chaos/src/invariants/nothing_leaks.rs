@@ -75,7 +75,7 @@ mod tests {
     use super::*;
     use crate::record::Verdict::{self, Held, Unknown, Violated};
 
-    fn judged(machines: &[&str], records: &[&str], target: u32) -> Verdict {
+    fn verdict_for(machines: &[&str], records: &[&str], target: u32) -> Verdict {
         let record = |&id: &&str| InstanceInfo {
             provider_ref: id.to_owned(),
             pool_name: "a".to_owned(),
@@ -112,7 +112,11 @@ mod tests {
             (&["m1"], &["m1"], 1, Violated),
         ];
         for (machines, records, target, expected) in table {
-            assert_eq!(judged(machines, records, target), expected, "{machines:?} {records:?}");
+            assert_eq!(
+                verdict_for(machines, records, target),
+                expected,
+                "{machines:?} {records:?}"
+            );
         }
         let evidence = Evidence { machines: Some(BTreeSet::new()), ..Evidence::default() };
         assert_eq!(NothingLeaks.check(&evidence).verdict(), Unknown);

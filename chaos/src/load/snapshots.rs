@@ -77,7 +77,7 @@ async fn follow(
     let mut present = None;
     loop {
         let before = present;
-        present = is_writing(&directory).then(|| note(&spans, before, host.clock.now()));
+        present = is_writing(&directory).then(|| extend_span(&spans, before, host.clock.now()));
         if before.is_some() && present.is_none() {
             finished.fetch_add(1, Ordering::Relaxed);
         }
@@ -86,7 +86,7 @@ async fn follow(
 }
 
 /// Extends the span at `present` to `now`, or starts a new span. Returns the span's index.
-fn note(spans: &Mutex<Vec<Span>>, present: Option<usize>, now: Instant) -> usize {
+fn extend_span(spans: &Mutex<Vec<Span>>, present: Option<usize>, now: Instant) -> usize {
     let mut spans = spans.lock().unwrap_or_else(PoisonError::into_inner);
     let at = present.unwrap_or_else(|| {
         spans.push(Span { since: now, until: now });

@@ -4,11 +4,11 @@ use navarch_host::planted::Bug;
 
 /// A planted bug, the run that should expose it, and the invariants that should detect it.
 #[derive(Clone, Copy, Debug)]
-pub struct Hunt {
+pub struct BugHunt {
     /// The planted bug.
     pub bug: Bug,
     /// The run that should expose the bug.
-    pub ground: BugHuntRun,
+    pub run: BugHuntRun,
     /// The invariants of which at least one must report a violation.
     pub found_by: &'static [&'static str],
     /// The time limit for detecting the bug.
@@ -37,45 +37,45 @@ pub enum BugHuntRun {
 }
 
 /// All bugs that can be planted.
-pub const HUNTS: [Hunt; 6] = [
-    Hunt {
+pub const HUNTS: [BugHunt; 6] = [
+    BugHunt {
         bug: Bug::SkipSync,
-        ground: BugHuntRun::KillsOfAll,
+        run: BugHuntRun::KillsOfAll,
         found_by: &["acknowledged-kept", "registers-linearizable"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },
-    Hunt {
+    BugHunt {
         bug: Bug::DropFence,
-        ground: BugHuntRun::Simulation(60),
+        run: BugHuntRun::Simulation(60),
         found_by: &["one-session-acts"],
         limit: Duration::from_secs(5 * 60),
         gap: Some(DROP_FENCE_GAP),
     },
-    Hunt {
+    BugHunt {
         bug: Bug::CountOnlyRegistered,
-        ground: BugHuntRun::Simulation(50),
+        run: BugHuntRun::Simulation(50),
         found_by: &["ordered-within-target"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },
-    Hunt {
+    BugHunt {
         bug: Bug::ForgetRequestTable,
-        ground: BugHuntRun::KillsOfLeaders,
+        run: BugHuntRun::KillsOfLeaders,
         found_by: &["applied-once"],
         limit: Duration::from_secs(3 * 60),
         gap: None,
     },
-    Hunt {
+    BugHunt {
         bug: Bug::BuyBeforeIntent,
-        ground: BugHuntRun::Simulation(50),
+        run: BugHuntRun::Simulation(50),
         found_by: &["intent-first"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },
-    Hunt {
+    BugHunt {
         bug: Bug::NodeClockExpiry,
-        ground: BugHuntRun::Clocks,
+        run: BugHuntRun::Clocks,
         found_by: &["healthy-kept"],
         limit: Duration::from_secs(2 * 60),
         gap: None,
@@ -92,7 +92,7 @@ mod tests {
         let hunted = HUNTS.map(|hunt| hunt.bug);
         assert_eq!(hunted, Bug::ALL);
         let names = invariants::all().map(|invariant| invariant.name());
-        for Hunt { bug, found_by, .. } in HUNTS {
+        for BugHunt { bug, found_by, .. } in HUNTS {
             assert!(!found_by.is_empty(), "{bug:?}");
             assert!(found_by.iter().all(|name| names.contains(name)), "{bug:?}: {found_by:?}");
         }

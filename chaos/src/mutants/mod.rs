@@ -18,8 +18,8 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `hunt` | [`Hunt`], [`BugHuntRun`]: a bug, the run that exposes it, and the expected invariants; [`HUNTS`] lists them |
+//! | `hunt` | [`BugHunt`], [`BugHuntRun`]: a bug, the run that exposes it, and the expected invariants; [`HUNTS`] lists them |
 
 mod hunt;
 
-pub use hunt::{BugHuntRun, HUNTS, Hunt};
+pub use hunt::{BugHunt, BugHuntRun, HUNTS};

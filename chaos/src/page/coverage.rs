@@ -46,12 +46,12 @@ impl Coverage {
     }
 
     /// Returns whether the fault was injected at least once.
-    pub fn took_place(&self) -> bool {
+    pub fn was_injected(&self) -> bool {
         self.injected + self.simulated > 0
     }
 }
 
 /// Returns whether the named fault puts the leader in a minority partition.
-pub(super) fn cuts_the_leader_off(fault: &str) -> bool {
+pub(super) fn isolates_leader(fault: &str) -> bool {
     fault.contains("minority") || fault.contains("isolate")
 }

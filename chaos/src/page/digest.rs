@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    coverage::{Coverage, cuts_the_leader_off},
+    coverage::{Coverage, isolates_leader},
     findings::Finding,
     format::{count, number},
     simulated::Simulated,
@@ -102,7 +102,7 @@ impl Digest {
     pub(super) fn totals(&self) -> Vec<(String, String)> {
         let sum = |of: fn(&Coverage) -> u64| self.coverage.values().map(of).sum::<u64>();
         let took_ms = self.runs.iter().map(|run| run.took_ms).sum();
-        let kinds = self.coverage.values().filter(|fault| fault.took_place()).count() as u64;
+        let kinds = self.coverage.values().filter(|fault| fault.was_injected()).count() as u64;
         let mut totals = vec![
             (count(self.runs.len() as u64, "run", "runs"), super::format::duration(took_ms)),
             (
@@ -180,11 +180,11 @@ fn availability(runs: &[RunRecord]) -> impl Iterator<Item = (&RunRecord, &Availa
 }
 
 fn missing(runs: &[RunRecord], coverage: &BTreeMap<String, Coverage>) -> Vec<String> {
-    let there = |kind: &str| runs.iter().any(|run| run.run == kind && took_place(run));
+    let there = |kind: &str| runs.iter().any(|run| run.run == kind && has_results(run));
     let kinds = KINDS.iter().filter(|(kind, _)| !there(kind));
     let mut missing: Vec<_> = kinds.map(|(kind, words)| format!("{kind}: {words}")).collect();
-    let mut faults = coverage.iter().filter(|(_, of)| of.took_place());
-    if !faults.any(|(fault, _)| cuts_the_leader_off(fault)) {
+    let mut faults = coverage.iter().filter(|(_, of)| of.was_injected());
+    if !faults.any(|(fault, _)| isolates_leader(fault)) {
         missing.push(
             "no partition put the leader in a minority, so these runs do not meet the required \
              coverage"
@@ -198,7 +198,7 @@ fn missing(runs: &[RunRecord], coverage: &BTreeMap<String, Coverage>) -> Vec<Str
 }
 
 /// Returns whether the record contains any results. The record of a skipped run has none.
-fn took_place(run: &RunRecord) -> bool {
+fn has_results(run: &RunRecord) -> bool {
     let RunRecord { invariants, availability, rejoin, bugs, seeds, .. } = run;
     let measured = !(availability.is_empty() && rejoin.is_empty());
     seeds.is_some() || measured || !(invariants.is_empty() && bugs.is_empty())

@@ -153,7 +153,7 @@ fn report_shows_newest_result_of_each_planted_bug() {
         let bug = BugRecord {
             bug: "drop-fence".to_owned(),
             found_by: found_by.iter().map(|&name| name.to_owned()).collect(),
-            told: "session 2 acted".to_owned(),
+            evidence: "session 2 acted".to_owned(),
             gap: gap.to_owned(),
             took_ms: 3_000,
         };

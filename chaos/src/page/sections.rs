@@ -81,13 +81,13 @@ pub(super) fn coverage(digest: &Digest) -> Markup {
                     } }
                     tbody {
                         @for (fault, of) in &digest.coverage {
-                            tr.never[!of.took_place()] {
+                            tr.never[!of.was_injected()] {
                                 th scope="row" { code { (fault) } }
                                 @for value in [of.injected, of.simulated, of.skipped, of.indeterminate] {
                                     td.number { @if value == 0 { span.zero { "–" } } @else { (number(value)) } }
                                 }
                                 td.evidence {
-                                    @if !of.took_place() { strong { "never injected. " } }
+                                    @if !of.was_injected() { strong { "never injected. " } }
                                     @for why in &of.why { p { (why) } }
                                 }
                             }

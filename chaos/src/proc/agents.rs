@@ -29,7 +29,7 @@ impl Agents {
     /// # Errors
     ///
     /// Fails if a port cannot be bound or a directory cannot be created.
-    pub async fn lay_out(
+    pub async fn prepare(
         host: &Host,
         group: &Group,
         program: &Path,

@@ -42,7 +42,7 @@ pub(super) struct Member {
     pub(super) client: Client,
     /// A client that bypasses the proxies.
     pub(super) probe: Client,
-    board: Option<FaultControls>,
+    controls: Option<FaultControls>,
 }
 
 /// The directory that holds the group's files.
@@ -57,7 +57,7 @@ impl Group {
     /// # Errors
     /// Fails if a process does not start or the group is not ready within a minute.
     pub async fn start(host: &Host, options: GroupOptions) -> Result<Self, ChaosError> {
-        let mut group = Self::lay_out(host, options)?;
+        let mut group = Self::prepare(host, options)?;
         for index in 0..group.len() {
             group.start_replica(index)?;
         }
@@ -69,7 +69,7 @@ impl Group {
     ///
     /// # Errors
     /// Fails if the files cannot be written or there are no free ports.
-    pub fn lay_out(host: &Host, options: GroupOptions) -> Result<Self, ChaosError> {
+    pub fn prepare(host: &Host, options: GroupOptions) -> Result<Self, ChaosError> {
         let directory = Directory::claim(options.directory.clone())
             .map_err(ChaosError::system("create the group's directory"))?;
         let ports = free_ports(2 * (2 * MAX_REPLICAS + 1));
@@ -161,8 +161,8 @@ impl Group {
     }
 
     /// Returns the disk and clock fault controls of replica `index`, if the shim is loaded.
-    pub fn board(&self, index: usize) -> Option<&FaultControls> {
-        self.members[index].board.as_ref()
+    pub fn controls(&self, index: usize) -> Option<&FaultControls> {
+        self.members[index].controls.as_ref()
     }
 
     /// Returns the data directory of replica `index`.
@@ -267,7 +267,7 @@ impl Group {
     /// Fails if the files cannot be removed.
     pub fn wipe(&self, index: usize) -> Result<(), ChaosError> {
         let paths = &self.members[index].paths;
-        let forget = |()| self.board(index).map_or(Ok(()), FaultControls::forget);
+        let forget = |()| self.controls(index).map_or(Ok(()), FaultControls::forget);
         let removed = fs::remove_dir_all(&paths.data_dir).and_then(forget);
         removed.map_err(ChaosError::system(format!("wipe {}", paths.name)))
     }
@@ -311,21 +311,23 @@ impl Group {
     }
 
     fn admit(&mut self, paths: ReplicaPaths, initial: &[ReplicaPaths]) -> Result<(), ChaosError> {
-        let written = paths.write_config(initial, &self.options, &self.cloud_reach());
+        let written =
+            paths.write_config(initial, &self.options, &self.cloud_address_for_replicas());
         written.map_err(ChaosError::system(format!("write {}", paths.config.display())))?;
         let arguments = ["server", "--exit-with-parent", "--config"].map(str::to_owned);
         let arguments = arguments.into_iter().chain([paths.config.display().to_string()]);
         let (name, program) = (&paths.name, &self.options.program);
         let shim = self.options.shim.as_ref();
-        let board = shim.map(|shim| shim.board(&self.directory.path(), &paths)).transpose()?;
+        let controls =
+            shim.map(|shim| shim.controls(&self.directory.path(), &paths)).transpose()?;
         let mut environment = self.options.environment.clone();
-        environment.extend(board.iter().flat_map(FaultControls::environment));
+        environment.extend(controls.iter().flat_map(FaultControls::environment));
         let process = Process::new(name, program, arguments.collect(), paths.log.clone())
             .with_environment(environment);
         let client = self.host.client(std::slice::from_ref(&paths.reach))?;
         let probe = self.host.client(std::slice::from_ref(&paths.address))?;
         self.open_links(self.members.len(), &paths)?;
-        self.members.push(Member { paths, process, client, probe, board });
+        self.members.push(Member { paths, process, client, probe, controls });
         Ok(())
     }
 

@@ -15,7 +15,7 @@ impl Group {
     }
 
     /// Returns the `host:port` at which replicas reach the fake cloud.
-    pub(super) fn cloud_reach(&self) -> String {
+    pub(super) fn cloud_address_for_replicas(&self) -> String {
         match self.links {
             None => self.cloud_address(),
             Some(_) => format!("127.0.0.1:{}", self.ports[PROCESS_PORTS + 2 * MAX_REPLICAS]),

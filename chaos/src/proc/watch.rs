@@ -71,7 +71,11 @@ impl Group {
     /// # Errors
     ///
     /// Fails if the replica cannot be started, exits, or is not ready within `limit`.
-    pub async fn bring_back(&mut self, index: usize, limit: Duration) -> Result<(), ChaosError> {
+    pub async fn restart_and_wait(
+        &mut self,
+        index: usize,
+        limit: Duration,
+    ) -> Result<(), ChaosError> {
         self.start_replica(index)?;
         self.wait_ready(index, limit).await
     }

@@ -12,7 +12,8 @@ pub struct BugRecord {
     /// The expected invariants that detected the bug. Empty if the bug was missed.
     pub found_by: Vec<String>,
     /// The evidence from the first invariant that detected the bug.
-    pub told: String,
+    #[serde(rename = "told")]
+    pub evidence: String,
     /// The reason why the bug is a known gap. Empty if the bug must be detected.
     pub gap: String,
     /// The time until the bug was detected or the search ended, in milliseconds.
@@ -23,10 +24,10 @@ impl BugRecord {
     /// Returns the truncated evidence, or the reason why the bug was missed.
     pub fn outcome(&self) -> String {
         match (self.found_by.is_empty(), self.gap.is_empty()) {
-            (false, _) if self.told.chars().count() > MAX_EVIDENCE_CHARS => {
-                self.told.chars().take(MAX_EVIDENCE_CHARS).chain(['…']).collect()
+            (false, _) if self.evidence.chars().count() > MAX_EVIDENCE_CHARS => {
+                self.evidence.chars().take(MAX_EVIDENCE_CHARS).chain(['…']).collect()
             }
-            (false, _) => self.told.clone(),
+            (false, _) => self.evidence.clone(),
             (true, false) => format!("missed, a known gap: {}", self.gap),
             (true, true) => "missed".to_owned(),
         }

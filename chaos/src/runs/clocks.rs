@@ -58,7 +58,8 @@ pub struct ClocksReport {
     /// The number of nodes that sent heartbeats.
     pub nodes: u32,
     /// The number of acknowledged heartbeats.
-    pub beats: u64,
+    #[serde(rename = "beats")]
+    pub heartbeats: u64,
     /// The result for each invariant.
     pub invariants: Vec<InvariantRecord>,
     /// The violations found.
@@ -96,7 +97,7 @@ pub async fn clocks(
     host.clock.sleep(options.duration).await;
     let leader = group.leader(LIMIT).await?;
     group.kill(leader).await?;
-    group.bring_back(leader, LIMIT).await?;
+    group.restart_and_wait(leader, LIMIT).await?;
     host.clock.sleep(options.duration).await;
     let failovers = vec![Window { from_ms: began_ms, until_ms: host.clock.wall_ms() }];
     stop.cancel();
@@ -104,7 +105,7 @@ pub async fn clocks(
         task.join().await;
     }
     let sent = std::mem::take(&mut *results.lock().unwrap_or_else(PoisonError::into_inner));
-    let beats = sent.iter().map(|(_, beats)| beats).sum();
+    let acknowledged = sent.iter().map(|(_, count)| count).sum();
     let journals = evidence::group::journals(&group).await?;
     let heartbeats = sent.into_iter().map(|(heartbeats, _)| heartbeats).collect();
     let evidence = Evidence { journals, heartbeats, failovers, ..Evidence::default() };
@@ -116,7 +117,7 @@ pub async fn clocks(
     if !evidence.journal().iter().any(is_silent_node_lost) {
         violations.push("a node that never sent a heartbeat was not declared lost".to_owned());
     }
-    Ok(ClocksReport { nodes: options.nodes, beats, invariants, violations })
+    Ok(ClocksReport { nodes: options.nodes, heartbeats: acknowledged, invariants, violations })
 }
 
 async fn register(client: &Client, node_id: &str) -> Result<(), ChaosError> {
@@ -138,7 +139,7 @@ async fn send_heartbeats(
     number: u32,
     stop: CancellationToken,
 ) -> (HeartbeatWindow, u64) {
-    let (mut since_ms, mut beats) = (host.clock.wall_ms(), 0);
+    let (mut since_ms, mut heartbeats) = (host.clock.wall_ms(), 0);
     while !stop.is_cancelled() {
         let wall_ms = host.clock.wall_ms();
         let node_ms = match number % 3 {
@@ -150,13 +151,13 @@ async fn send_heartbeats(
         let request =
             api::HeartbeatRequest { node_id: node_id.clone(), timestamp, ..Default::default() };
         match client.call::<Heartbeat>(request, &CallOptions::within(LIMIT)).await {
-            Ok(_) => beats += 1,
+            Ok(_) => heartbeats += 1,
             Err(_) => since_ms = host.clock.wall_ms(),
         }
         host.clock.sleep(HEARTBEAT).await;
     }
     let window = Window { from_ms: since_ms, until_ms: host.clock.wall_ms() };
-    (HeartbeatWindow { node_id, machine: String::new(), window }, beats)
+    (HeartbeatWindow { node_id, machine: String::new(), window }, heartbeats)
 }
 
 fn prepared(group: GroupOptions) -> GroupOptions {
@@ -173,7 +174,7 @@ impl Report for ClocksReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let row = |name: &str, value: String| vec![name.to_owned(), value];
         let totals =
-            [row("nodes", self.nodes.to_string()), row("heartbeats", self.beats.to_string())];
+            [row("nodes", self.nodes.to_string()), row("heartbeats", self.heartbeats.to_string())];
         totals.into_iter().chain(self.invariants.iter().map(InvariantRecord::row)).collect()
     }
 

@@ -91,7 +91,7 @@ pub async fn commands(
         ["--fake-gpus", "1", "--diagnostic", &diagnostic].map(str::to_owned).into()
     };
     let (count, observer) = (options.agents, Arc::new(|_| ()));
-    let mut agents = Agents::lay_out(host, &group, &program, count, observer, arguments).await?;
+    let mut agents = Agents::prepare(host, &group, &program, count, observer, arguments).await?;
     agents.start()?;
     let client = group.client()?;
     for agent in agents.all() {
@@ -103,7 +103,7 @@ pub async fn commands(
     let results = until_finished(host, &client, &agents, options).await?;
     let took = host.clock.now().since(began);
     let executed = executions(&agents)?;
-    let mut report = judged(&issued, &results, &executed);
+    let mut report = build_report(&issued, &results, &executed);
     report.agents = options.agents;
     report.took_s = took.as_secs_f64();
     (report.answers, report.lost) = agents.answers();
@@ -212,7 +212,7 @@ fn executions(agents: &Agents) -> Result<BTreeMap<String, usize>, ChaosError> {
     Ok(executed)
 }
 
-fn judged(
+fn build_report(
     issued: &BTreeMap<String, String>,
     results: &[api::CommandInfo],
     executed: &BTreeMap<String, usize>,
@@ -303,10 +303,10 @@ mod tests {
         let issued = ["a", "b", "c", "d"].map(|id| (id.to_owned(), "n".to_owned())).into();
         let executed = [("a".to_owned(), 1), ("b".to_owned(), 2), ("d".to_owned(), 1)].into();
         let results = [result("a", Succeeded), result("b", Succeeded), result("d", Failed)];
-        let report = judged(&issued, &results, &executed);
+        let report = build_report(&issued, &results, &executed);
         assert_eq!((report.once, report.more, report.never, report.recorded), (2, 1, 1, 2));
         assert_eq!(report.violations.len(), 3, "{:?}", report.violations);
         let executed = [("x".to_owned(), 1)].into();
-        assert_eq!(judged(&BTreeMap::new(), &[], &executed).violations.len(), 1);
+        assert_eq!(build_report(&BTreeMap::new(), &[], &executed).violations.len(), 1);
     }
 }

@@ -65,7 +65,7 @@ pub async fn formation(
     let mut recoveries = Vec::new();
     while report.kills < options.kills {
         let group = GroupOptions { directory: None, ..group.clone() };
-        let mut group = Group::lay_out(host, group)?;
+        let mut group = Group::prepare(host, group)?;
         for index in 0..group.len() {
             group.start_replica(index)?;
         }

@@ -181,7 +181,7 @@ impl Run<'_> {
         let leader = self.group.leader(LIMIT).await?;
         self.group.kill(leader).await?;
         self.host.clock.sleep(DOWNTIME).await;
-        self.group.bring_back(leader, LIMIT).await?;
+        self.group.restart_and_wait(leader, LIMIT).await?;
         self.killed += 1;
         progress::print_progress(self.killed, 0, "leaders killed");
         self.host.clock.sleep_until(next).await;

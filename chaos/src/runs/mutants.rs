@@ -12,7 +12,7 @@ use super::{Build, ClocksOptions, KillsOptions, Victims, clocks, kills, progress
 use crate::{
     error::ChaosError,
     host::Host,
-    mutants::{BugHuntRun, HUNTS, Hunt},
+    mutants::{BugHunt, BugHuntRun, HUNTS},
     proc::GroupOptions,
     record::{BugRecord, InvariantRecord, RunRecord, Verdict},
     report::{Report, millis_of},
@@ -36,14 +36,14 @@ pub struct MutantsOptions {
 #[derive(Clone, Debug, Serialize)]
 pub struct MutantsReport {
     /// The result for each bug, in catalog order.
-    pub bugs: Vec<Hunted>,
+    pub bugs: Vec<BugHuntResult>,
     /// One message for each bug that its expected invariants did not detect.
     pub violations: Vec<String>,
 }
 
 /// The result of testing one planted bug.
 #[derive(Clone, Debug, Serialize)]
-pub struct Hunted {
+pub struct BugHuntResult {
     /// The bug's name.
     pub bug: String,
     /// The invariants of which at least one should report a violation.
@@ -51,7 +51,8 @@ pub struct Hunted {
     /// The invariants that reported a violation.
     pub broken: Vec<String>,
     /// The evidence from the first expected invariant that was violated.
-    pub told: String,
+    #[serde(rename = "told")]
+    pub evidence: String,
     /// The reason why the bug is a known gap. Empty if the bug must be detected.
     pub gap: String,
     /// The error that prevented the run from finishing, or empty if it finished.
@@ -77,7 +78,7 @@ pub async fn mutants(
         let problem = format!("unknown bug {unknown:?}; known bugs are {}", names.join(", "));
         return Err(ChaosError::Tool { program: "--only".to_owned(), problem });
     }
-    let wanted = |hunt: &&Hunt| {
+    let wanted = |hunt: &&BugHunt| {
         options.only.is_empty() || options.only.iter().any(|name| name == hunt.bug.name())
     };
     let hunts: Vec<_> = HUNTS.iter().filter(wanted).collect();
@@ -100,7 +101,7 @@ pub async fn mutants(
             command: "navarch-chaos mutants".to_owned(),
             started_unix_ms,
             took_ms: millis_of(host.clock.now().since(begun)),
-            bugs: report.bugs.iter().map(Hunted::record).collect(),
+            bugs: report.bugs.iter().map(BugHuntResult::record).collect(),
             ..Build::own().record()
         };
         record.save(directory)?;
@@ -120,12 +121,12 @@ fn check_program(program: &Path) -> Result<(), ChaosError> {
     Err(ChaosError::Tool { program: program.display().to_string(), problem: problem.to_owned() })
 }
 
-async fn hunted(host: &Host, group: GroupOptions, hunt: &Hunt) -> Hunted {
+async fn hunted(host: &Host, group: GroupOptions, hunt: &BugHunt) -> BugHuntResult {
     let planted = (VARIABLE.to_owned(), hunt.bug.name().to_owned());
     let environment = group.environment.iter().cloned().chain([planted]).collect();
     let group = GroupOptions { environment, ..group };
     let began = host.clock.now();
-    let finished = host.clock.timeout(hunt.limit, judged(host, group, hunt)).await;
+    let finished = host.clock.timeout(hunt.limit, check_invariants(host, group, hunt)).await;
     let took_s = host.clock.now().since(began).as_secs_f64();
     let (records, problem) = match finished {
         Ok(Ok(records)) => (records, String::new()),
@@ -135,10 +136,10 @@ async fn hunted(host: &Host, group: GroupOptions, hunt: &Hunt) -> Hunted {
     let broken: Vec<_> =
         records.iter().filter(|record| record.verdict == Verdict::Violated).collect();
     let expected = |record: &&&InvariantRecord| hunt.found_by.contains(&&*record.invariant);
-    Hunted {
+    BugHuntResult {
         bug: hunt.bug.name().to_owned(),
         found_by: hunt.found_by.iter().map(|&name| name.to_owned()).collect(),
-        told: broken.iter().find(expected).map(|one| one.evidence.clone()).unwrap_or_default(),
+        evidence: broken.iter().find(expected).map(|one| one.evidence.clone()).unwrap_or_default(),
         broken: broken.iter().map(|record| record.invariant.clone()).collect(),
         gap: hunt.gap.unwrap_or_default().to_owned(),
         problem,
@@ -147,10 +148,10 @@ async fn hunted(host: &Host, group: GroupOptions, hunt: &Hunt) -> Hunted {
 }
 
 /// Performs the run that should expose the bug, and returns its invariant results.
-async fn judged(
+async fn check_invariants(
     host: &Host,
     group: GroupOptions,
-    looked_for: &Hunt,
+    bug_hunt: &BugHunt,
 ) -> Result<Vec<InvariantRecord>, ChaosError> {
     let of = |victims| KillsOptions {
         count: KILLS,
@@ -160,7 +161,7 @@ async fn judged(
         registers: 2,
         history: None,
     };
-    Ok(match looked_for.ground {
+    Ok(match bug_hunt.run {
         BugHuntRun::KillsOfLeaders => {
             kills(host, group, of(Victims::Leader)).await?.checked.invariants
         }
@@ -169,19 +170,17 @@ async fn judged(
             let options = ClocksOptions { nodes: 30, duration: Duration::from_secs(10) };
             clocks(host, group, options).await?.invariants
         }
-        BugHuntRun::Simulation(seeds) => {
-            hunt(host, looked_for.bug, looked_for.found_by, seeds).await?
-        }
+        BugHuntRun::Simulation(seeds) => hunt(host, bug_hunt.bug, bug_hunt.found_by, seeds).await?,
     })
 }
 
-impl Hunted {
+impl BugHuntResult {
     /// Converts the result to a record for the report.
     fn record(&self) -> BugRecord {
         BugRecord {
             bug: self.bug.clone(),
             found_by: self.found().map(str::to_owned).collect(),
-            told: self.told.clone(),
+            evidence: self.evidence.clone(),
             gap: self.gap.clone(),
             took_ms: millis_of(Duration::from_secs_f64(self.took_s)),
         }
@@ -214,12 +213,12 @@ impl Hunted {
 impl Report for MutantsReport {
     fn rows(&self) -> Vec<Vec<String>> {
         let head = ["bug", "found by", "took", "evidence"].map(str::to_owned).to_vec();
-        let row = |hunted: &Hunted| {
+        let row = |hunted: &BugHuntResult| {
             let found: Vec<_> = hunted.found().collect();
             let evidence = if found.is_empty() && !hunted.gap.is_empty() {
                 format!("known gap: {}", hunted.gap)
             } else {
-                hunted.told.chars().take(160).collect()
+                hunted.evidence.chars().take(160).collect()
             };
             let took = format!("{:.0} s", hunted.took_s);
             vec![hunted.bug.clone(), found.join(", "), took, evidence]
@@ -238,11 +237,11 @@ mod tests {
 
     #[test]
     fn bug_counts_as_detected_only_by_an_expected_invariant() {
-        let hunted = |broken: &[&str]| Hunted {
+        let hunted = |broken: &[&str]| BugHuntResult {
             bug: "skip-sync".to_owned(),
             found_by: vec!["acknowledged-kept".to_owned()],
             broken: broken.iter().map(|&name| name.to_owned()).collect(),
-            told: String::new(),
+            evidence: String::new(),
             gap: String::new(),
             problem: String::new(),
             took_s: 1.0,
@@ -250,7 +249,7 @@ mod tests {
         assert_eq!(hunted(&["no-phantom", "acknowledged-kept"]).violation(), None);
         assert!(hunted(&["no-phantom"]).violation().is_some());
         assert!(hunted(&[]).violation().is_some());
-        let gap = |broken| Hunted { gap: "not covered".to_owned(), ..hunted(broken) };
+        let gap = |broken| BugHuntResult { gap: "not covered".to_owned(), ..hunted(broken) };
         assert_eq!(gap(&[]).violation(), None);
         assert!(
             gap(&["acknowledged-kept"]).violation().is_some(),

@@ -71,7 +71,8 @@ pub struct OrdersReport {
     /// The minimum time that the provider's rate limit requires, in seconds.
     pub rate_takes_s: f64,
     /// The time from the request until the provider accepted all launches, in seconds.
-    pub bought_s: f64,
+    #[serde(rename = "bought_s")]
+    pub launched_s: f64,
     /// The time from the request until all instances were running, in seconds.
     pub running_s: f64,
     /// How much longer the launches took than the rate limit requires, in percent.
@@ -126,7 +127,7 @@ pub async fn orders(
     };
     let ledger = http::get(host, &cloud, "/v1/ledger", CALL_LIMIT).await;
     let ledger = ledger.map_err(|problem| tool(&problem))?.body;
-    Ok(judged(options, rate_takes, launched.unwrap_or(running), running, &ledger))
+    Ok(build_report(options, rate_takes, launched.unwrap_or(running), running, &ledger))
 }
 
 /// Waits for the pool to exist. A new group applies configuration that needs a higher feature level
@@ -201,7 +202,7 @@ pools:
     }
 }
 
-fn judged(
+fn build_report(
     options: OrdersOptions,
     rate_takes: Duration,
     launched: Duration,
@@ -228,7 +229,7 @@ fn judged(
     OrdersReport {
         machines: options.machines,
         rate_takes_s: seconds(rate_takes),
-        bought_s: seconds(launched),
+        launched_s: seconds(launched),
         running_s: seconds(running),
         over_percent,
         busiest_second: calls.busiest_second,
@@ -275,7 +276,7 @@ impl Report for OrdersReport {
         vec![
             row("instances requested", self.machines.to_string()),
             row("minimum time at the rate limit", format!("{:.1} s", self.rate_takes_s)),
-            row("all launched after", format!("{:.1} s", self.bought_s)),
+            row("all launched after", format!("{:.1} s", self.launched_s)),
             row(
                 "all running after",
                 format!("{:.1} s, {:+.1} %", self.running_s, self.over_percent),

@@ -98,10 +98,10 @@ pub async fn outbox(
     let seen = Arc::new(ReportLog::default());
     let observer = {
         let seen = Arc::clone(&seen);
-        Arc::new(move |exchange| seen.note(&exchange))
+        Arc::new(move |exchange| seen.record(&exchange))
     };
     let count = options.agents;
-    let mut agents = Agents::lay_out(host, &group, &program, count, observer, arguments).await?;
+    let mut agents = Agents::prepare(host, &group, &program, count, observer, arguments).await?;
     let mut written = BTreeSet::new();
     for agent in agents.all() {
         append(&agent.directory, "")?;
@@ -120,7 +120,7 @@ pub async fn outbox(
     // A timeout is ignored here because missing events are reported as violations below.
     let _ = all.await;
     let delivered_after = host.clock.now().since(healed);
-    let mut report = judged(&written, &seen.lock());
+    let mut report = build_report(&written, &seen.lock());
     report.agents = options.agents;
     report.cut_s = options.cut.as_secs_f64();
     report.kills = options.kills * u32::try_from(options.agents).unwrap_or(u32::MAX);
@@ -216,7 +216,7 @@ async fn inject_faults(
 }
 
 impl ReportLog {
-    fn note(&self, exchange: &Exchange) {
+    fn record(&self, exchange: &Exchange) {
         if exchange.path != REPORT_HEALTH || !exchange.accepted {
             return;
         }
@@ -241,7 +241,7 @@ impl ReportLog {
     }
 }
 
-fn judged(written: &BTreeSet<(String, String)>, seen: &Acknowledged) -> OutboxReport {
+fn build_report(written: &BTreeSet<(String, String)>, seen: &Acknowledged) -> OutboxReport {
     let mut report = OutboxReport { written: written.len(), ..OutboxReport::default() };
     let mut owners: BTreeMap<(&str, &str), &str> = BTreeMap::new();
     for key @ (node, mark) in written {
@@ -303,12 +303,12 @@ mod tests {
         let good = |mark: &str| (key(mark), ids(&[mark]));
         let mut seen: Acknowledged = ["pid=1", "pid=2", "pid=3", "pid=4"].map(good).into();
         seen.insert(key("pid=2"), ids(&["pid=2", "pid=2"]));
-        let report = judged(&written, &seen);
+        let report = build_report(&written, &seen);
         assert_eq!((report.acknowledged, report.repeated, report.violations), (4, 1, vec![]));
         seen.remove(&key("pid=1"));
         seen.insert(key("pid=2"), ids(&["a", "b"]));
         seen.insert(key("pid=3"), ids(&["pid=4"]));
         seen.insert(key("pid=9"), ids(&["pid=9"]));
-        assert_eq!(judged(&written, &seen).violations.len(), 4);
+        assert_eq!(build_report(&written, &seen).violations.len(), 4);
     }
 }

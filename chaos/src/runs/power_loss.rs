@@ -97,14 +97,15 @@ pub async fn power_loss(
     written_since(host, &history, 0).await?;
     if options.pretend_unsynced {
         for index in 0..group.len() {
-            let board = group.board(index);
-            let pulled = board.map_or(Ok(()), |board| board.pull(FaultSwitch::ForgetSyncs, 1));
-            pulled.map_err(ChaosError::system("make the shim ignore syncs"))?;
+            let controls = group.controls(index);
+            let result =
+                controls.map_or(Ok(()), |controls| controls.set(FaultSwitch::ForgetSyncs, 1));
+            result.map_err(ChaosError::system("make the shim ignore syncs"))?;
         }
     }
-    let stage = stage(host, group, program, options.seed);
+    let cluster = cluster(host, group, program, options.seed);
     let mut run =
-        Run { host, stage, options, faults: Vec::new(), report: PowerLossReport::default() };
+        Run { host, cluster, options, faults: Vec::new(), report: PowerLossReport::default() };
     let done = run.run_rounds(&history).await;
     let history = workload.stop().await;
     run.finish(done, &history, follower).await?;
@@ -112,11 +113,11 @@ pub async fn power_loss(
     Ok(Ok(run.report))
 }
 
-fn stage(host: &Host, group: Group, program: PathBuf, seed: u64) -> TestCluster {
+fn cluster(host: &Host, group: Group, program: PathBuf, seed: u64) -> TestCluster {
     TestCluster {
         host: host.clone(),
         group,
-        chance: SharedRng::seeded(seed),
+        rng: SharedRng::seeded(seed),
         other_program: None,
         program,
         crash_points: None,
@@ -128,7 +129,7 @@ fn stage(host: &Host, group: Group, program: PathBuf, seed: u64) -> TestCluster 
 
 struct Run<'a> {
     host: &'a Host,
-    stage: TestCluster,
+    cluster: TestCluster,
     options: PowerLossOptions,
     faults: Vec<FaultRecord>,
     report: PowerLossReport,
@@ -140,26 +141,26 @@ impl Run<'_> {
         let start = self.host.clock.now();
         for round in 1..=self.options.rounds {
             self.set_sync_delay(round)?;
-            let pause_ms = LOAD_MS.0 + self.stage.chance.below(LOAD_MS.1 - LOAD_MS.0);
+            let pause_ms = LOAD_MS.0 + self.cluster.rng.below(LOAD_MS.1 - LOAD_MS.0);
             let pause_ms = u64::try_from(pause_ms).unwrap_or(0);
             self.host.clock.sleep(Duration::from_millis(pause_ms)).await;
             let before = history.counts().writes;
             let since = self.host.clock.now();
             let mut cut = self.cut();
-            if let InjectOutcome::Skipped(why) = cut.inject(&mut self.stage).await? {
+            if let InjectOutcome::Skipped(why) = cut.inject(&mut self.cluster).await? {
                 return Err(ChaosError::Tool { program: "the shim".to_owned(), problem: why });
             }
             let victims = cut.victims().to_vec();
-            cut.heal(&mut self.stage).await?;
+            cut.heal(&mut self.cluster).await?;
             let ms = |moment: navarch_host::Instant| millis_of(moment.since(start));
-            self.note(&cut, (ms(since), ms(self.host.clock.now())));
+            self.record_power_loss(&cut, (ms(since), ms(self.host.clock.now())));
             for victim in victims {
-                if let Err(error) = self.stage.group.wait_ready(victim, LIMIT).await {
+                if let Err(error) = self.cluster.group.wait_ready(victim, LIMIT).await {
                     self.report.violations.push(format!("after a power loss: {error}"));
                     // The real cause may be another replica that failed to start and left this one
                     // without a quorum.
-                    for other in self.stage.indices().filter(|&other| other != victim) {
-                        let ended = self.stage.group.check_exited(other);
+                    for other in self.cluster.indices().filter(|&other| other != victim) {
+                        let ended = self.cluster.group.check_exited(other);
                         self.report.violations.extend(ended.map(|error| error.to_string()));
                     }
                     return Ok(());
@@ -176,8 +177,10 @@ impl Run<'_> {
     /// Slows syncs in every other round, so that more data is unsynced when the power fails.
     fn set_sync_delay(&self, round: usize) -> Result<(), ChaosError> {
         let delay_us = if round.is_multiple_of(2) { SLOW_SYNC_US } else { 0 };
-        let mut all = self.stage.indices();
-        all.try_for_each(|index| self.stage.pull(index, &[(FaultSwitch::SyncDelayUs, delay_us)]))
+        let mut all = self.cluster.indices();
+        all.try_for_each(|index| {
+            self.cluster.set_switches(index, &[(FaultSwitch::SyncDelayUs, delay_us)])
+        })
     }
 
     fn cut(&self) -> PowerLoss {
@@ -191,7 +194,7 @@ impl Run<'_> {
         if self.options.pretend_unsynced { cut.surviving(UnsyncedWrites::None) } else { cut }
     }
 
-    fn note(&mut self, cut: &PowerLoss, (from_ms, until_ms): (u64, u64)) {
+    fn record_power_loss(&mut self, cut: &PowerLoss, (from_ms, until_ms): (u64, u64)) {
         self.report.cuts += 1;
         let mut any = false;
         for damage in &cut.damage {
@@ -208,7 +211,7 @@ impl Run<'_> {
         let why = "nothing was unsynced when the power failed";
         self.faults.push(FaultRecord {
             fault: cut.name(),
-            targets: self.stage.names(cut.victims()),
+            targets: self.cluster.names(cut.victims()),
             from_ms,
             until_ms: Some(until_ms),
             injection: if any { Injection::Injected } else { Injection::Indeterminate },
@@ -226,12 +229,12 @@ impl Run<'_> {
         if !refused {
             // A group that fails to recover is a violation, not a harness error.
             let back = match done {
-                Ok(()) => self.stage.group.wait_all_ready(LIMIT).await,
+                Ok(()) => self.cluster.group.wait_all_ready(LIMIT).await,
                 Err(error @ (ChaosError::Late { .. } | ChaosError::Ended { .. })) => Err(error),
                 Err(error) => return Err(error),
             };
             match back {
-                Ok(()) => match conclude(self.host, &self.stage.group, history, follower).await {
+                Ok(()) => match conclude(self.host, &self.cluster.group, history, follower).await {
                     Ok(checked) => {
                         // Invariant results go first, so that stale read messages do not push out
                         // reports of lost writes.
@@ -248,7 +251,7 @@ impl Run<'_> {
                 Err(error) => self.report.violations.push(error.to_string()),
             }
         }
-        self.report.violations.append(&mut self.stage.violations);
+        self.report.violations.append(&mut self.cluster.violations);
         let message = history.violations().into_iter();
         let new: Vec<_> =
             message.filter(|message| !self.report.violations.contains(message)).collect();
@@ -261,7 +264,7 @@ impl Run<'_> {
         self.report.seed = self.options.seed;
         self.report.counts = history.counts();
         if !self.report.violations.is_empty() {
-            let kept = self.stage.group.keep_files();
+            let kept = self.cluster.group.keep_files();
             eprintln!("the group's files are kept in {}", kept.display());
         }
         Ok(())
@@ -269,7 +272,7 @@ impl Run<'_> {
 
     /// Returns the final invariant results, plus `power-loss-survived`, which requires every
     /// replica to recover unaided.
-    fn judged(&self) -> Vec<InvariantRecord> {
+    fn invariant_records(&self) -> Vec<InvariantRecord> {
         let PowerLossReport { checked, violations, damage, with_unsynced, .. } = &self.report;
         let Damage { unsynced, lost, torn, .. } = damage;
         let verdict = match (checked, violations.is_empty()) {
@@ -306,8 +309,8 @@ impl Run<'_> {
             started_unix_ms,
             took_ms: u64::try_from(took).unwrap_or(u64::MAX),
             faults: std::mem::take(&mut self.faults),
-            invariants: self.judged(),
-            ..Build::of(&self.stage.program).await.record()
+            invariants: self.invariant_records(),
+            ..Build::of(&self.cluster.program).await.record()
         };
         record.save(&directory).map(drop)
     }

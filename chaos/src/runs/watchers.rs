@@ -78,7 +78,8 @@ pub struct WatchersReport {
     /// The median slowdown of writes caused by the watchers, in percent.
     pub slower_percent: f64,
     /// The total bytes sent to the watchers.
-    pub told_bytes: u64,
+    #[serde(rename = "told_bytes")]
+    pub sent_bytes: u64,
     /// The violations found.
     pub violations: Vec<String>,
 }
@@ -99,7 +100,7 @@ pub async fn watchers(
     let client = group.client()?;
     fill(&program, &group, &client, options.events).await?;
     let (events, catch_up) = catch_up(host, &client, options.events).await?;
-    let (mut alone, mut watched, mut told_bytes, mut failed) = (Vec::new(), Vec::new(), 0, 0);
+    let (mut alone, mut watched, mut sent_bytes, mut failed) = (Vec::new(), Vec::new(), 0, 0);
     for round in 1..=options.rounds {
         let before = writes(&program, &group, options).await?;
         let subject = |number| match options.watching {
@@ -108,7 +109,7 @@ pub async fn watchers(
         };
         let watcher_load = WatcherLoad::gather(host, &group, options.watchers, subject).await?;
         let with = writes(&program, &group, options).await?;
-        told_bytes += watcher_load.leave().await?;
+        sent_bytes += watcher_load.leave().await?;
         failed += before.failed + with.failed;
         alone.push(before.rate_per_s);
         watched.push(with.rate_per_s);
@@ -126,7 +127,7 @@ pub async fn watchers(
         alone_per_s: median(alone),
         watched_per_s: median(watched),
         slower_percent: (median(slower) * 10.0).round() / 10.0,
-        told_bytes,
+        sent_bytes,
         violations: Vec::new(),
     };
     report.violations = report.problems(options, failed);
@@ -205,7 +206,7 @@ impl WatchersReport {
         if failed > 0 {
             problems.push(format!("{failed} writes failed"));
         }
-        if options.watching == Watching::Everything && self.told_bytes == 0 {
+        if options.watching == Watching::Everything && self.sent_bytes == 0 {
             problems.push("the watchers received no events".to_owned());
         }
         if options.judge && self.catch_up_s > LONGEST_CATCH_UP.as_secs_f64() {
@@ -234,7 +235,7 @@ impl Report for WatchersReport {
                 &format!("writes with {} watchers", self.watchers),
                 format!("{:.0}/s, {:.1} % slower", self.watched_per_s, self.slower_percent),
             ),
-            row("sent to watchers", format!("{} MB", self.told_bytes / 1_000_000)),
+            row("sent to watchers", format!("{} MB", self.sent_bytes / 1_000_000)),
         ]
     }
 
@@ -258,14 +259,14 @@ mod tests {
             rounds: 1,
             judge,
         };
-        let report = |catch_up_s, slower_percent, told_bytes| WatchersReport {
+        let report = |catch_up_s, slower_percent, sent_bytes| WatchersReport {
             events: 1,
             catch_up_s,
             watchers: 1,
             alone_per_s: 1.0,
             watched_per_s: 1.0,
             slower_percent,
-            told_bytes,
+            sent_bytes,
             violations: Vec::new(),
         };
         for (report, failed, problems) in [

@@ -41,7 +41,7 @@ pub(super) const INVARIANTS: [&dyn Invariant; 12] = [
 const SCALES_DOWN: &str = "controller:scale-down";
 
 /// Waits until instances, records and targets match, then collects the evidence for the invariants.
-pub(super) async fn peace(
+pub(super) async fn wait_for_convergence(
     host: &Host,
     replicas: &Group,
     machines: &Machines,

@@ -56,10 +56,10 @@ impl ScenarioLoad {
         group: &Group,
         scenario: &Scenario,
         fleet: &RegisterFleet,
-        chance: &SharedRng,
+        rng: &SharedRng,
     ) -> Result<Self, ChaosError> {
         if let Some(machines) = scenario.machines.clone() {
-            return Self::demand(host, group, machines, chance);
+            return Self::demand(host, group, machines, rng);
         }
         let writers = scenario.load.as_ref().map_or(0, |load| load.clients);
         let follower = EventWatcher::start(host, group.client()?, 0);
@@ -88,7 +88,7 @@ impl ScenarioLoad {
         host: &Host,
         group: &Group,
         machines: Machines,
-        chance: &SharedRng,
+        rng: &SharedRng,
     ) -> Result<Self, ChaosError> {
         let (recorder, issued, stop) =
             (Recorder::default(), Issued::default(), CancellationToken::new());
@@ -96,7 +96,7 @@ impl ScenarioLoad {
             host: host.clone(),
             client: group.client()?,
             recorder: ClientRecorder::new(recorder.clone(), Stopwatch::start(&host.clock), 0),
-            chance: chance.clone(),
+            rng: rng.clone(),
             machines: machines.clone(),
             issued: Arc::clone(&issued),
         };
@@ -154,8 +154,14 @@ impl StoppedLoad {
                 Ok(CheckResults { invariants: checked.invariants, violations })
             }
             Self::ScalingLoad { recorder, issued, machines } => {
-                let evidence =
-                    convergence::peace(host, group, &machines, recorder.events(), issued).await?;
+                let evidence = convergence::wait_for_convergence(
+                    host,
+                    group,
+                    &machines,
+                    recorder.events(),
+                    issued,
+                )
+                .await?;
                 let invariants = invariants::judge(&convergence::INVARIANTS, &evidence);
                 Ok(CheckResults { invariants, violations: Vec::new() })
             }

@@ -44,8 +44,8 @@ impl Plan {
 
 /// Schedules as many consecutive random faults as fit within `length`. Every fault is used once
 /// before any repeats.
-fn drawn(draws: &RandomFaults, length: Duration, chance: &SharedRng) -> Vec<ScheduledFault> {
-    let around = |mean: Duration| mean / 2 + mean.mul_f64(chance.share());
+fn drawn(draws: &RandomFaults, length: Duration, rng: &SharedRng) -> Vec<ScheduledFault> {
+    let around = |mean: Duration| mean / 2 + mean.mul_f64(rng.share());
     let (mut acts, mut left, mut now) = (Vec::new(), Vec::new(), around(draws.every));
     loop {
         let until = now + around(draws.lasts);
@@ -55,7 +55,7 @@ fn drawn(draws: &RandomFaults, length: Duration, chance: &SharedRng) -> Vec<Sche
         if left.is_empty() {
             left.clone_from(&draws.faults);
         }
-        let fault = left.swap_remove(chance.below(left.len()));
+        let fault = left.swap_remove(rng.below(left.len()));
         acts.push(ScheduledFault { at: now, until, fault });
         now = until + around(draws.every);
     }

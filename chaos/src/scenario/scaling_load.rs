@@ -29,7 +29,7 @@ pub(super) struct ScalingLoad {
     pub(super) host: Host,
     pub(super) client: Client,
     pub(super) recorder: ClientRecorder,
-    pub(super) chance: SharedRng,
+    pub(super) rng: SharedRng,
     pub(super) machines: Machines,
     pub(super) issued: Issued,
 }
@@ -45,7 +45,7 @@ impl ScalingLoad {
         while !stop.is_cancelled() {
             let (low, high) = halves.next().unwrap_or((least, most));
             let span = usize::try_from(high - low).unwrap_or(0);
-            let more = u32::try_from(self.chance.below(span + 1)).unwrap_or(0);
+            let more = u32::try_from(self.rng.below(span + 1)).unwrap_or(0);
             self.set_target(low + more).await;
             for _ in 0..2 {
                 self.host.clock.sleep(change_every / 3).await;
@@ -79,7 +79,7 @@ impl ScalingLoad {
         let options = CallOptions::within(LIMIT);
         let Ok(answer) = self.client.call::<ListInstances>(request, &options).await else { return };
         let running = answer.message.instances;
-        let Some(one) = running.get(self.chance.below(running.len())) else { return };
+        let Some(one) = running.get(self.rng.below(running.len())) else { return };
         let request = api::IssueCommandRequest {
             node_id: one.node_id.clone(),
             command_type: api::NodeCommandType::RunDiagnostic.into(),

@@ -56,7 +56,7 @@ struct Open {
 
 struct Run {
     host: Host,
-    stage: TestCluster,
+    cluster: TestCluster,
     start: Instant,
     records: Vec<FaultRecord>,
     open: Vec<Open>,
@@ -75,12 +75,12 @@ pub async fn perform(
     seed: u64,
 ) -> Result<ScenarioRun, ChaosError> {
     let (started, started_unix_ms) = (host.clock.now(), host.clock.wall_ms());
-    let (stage, fleet, _folder) = setup::set(host, means, scenario, seed).await?;
-    let chance = SharedRng::seeded(!seed);
-    let workload = ScenarioLoad::start(host, &stage.group, scenario, &fleet, &chance).await?;
+    let (cluster, fleet, _folder) = setup::set(host, means, scenario, seed).await?;
+    let rng = SharedRng::seeded(!seed);
+    let workload = ScenarioLoad::start(host, &cluster.group, scenario, &fleet, &rng).await?;
     let (records, open) = (Vec::new(), Vec::new());
-    let mut run = Run { host: host.clone(), stage, start: host.clock.now(), records, open };
-    run.play(&Plan::of(scenario, seed).acts, scenario.length).await;
+    let mut run = Run { host: host.clone(), cluster, start: host.clock.now(), records, open };
+    run.run_schedule(&Plan::of(scenario, seed).acts, scenario.length).await;
     let back = run.recover().await;
     let stopped = workload.stop().await;
     let mut performance = ScenarioRun {
@@ -96,7 +96,7 @@ pub async fn perform(
     performance.require_an_injected_fault();
     performance.took_ms = millis_of(host.clock.now().since(started));
     if !performance.violations.is_empty() {
-        let kept = run.stage.group.keep_files();
+        let kept = run.cluster.group.keep_files();
         eprintln!("{}: the group's files are kept in {}", scenario.name, kept.display());
     }
     Ok(performance)
@@ -104,7 +104,7 @@ pub async fn perform(
 
 impl Run {
     /// Injects and heals each fault at its scheduled time.
-    async fn play(&mut self, acts: &[ScheduledFault], length: Duration) {
+    async fn run_schedule(&mut self, acts: &[ScheduledFault], length: Duration) {
         for act in acts {
             self.heal_until(act.at).await;
             self.wait_for(act.at).await;
@@ -143,7 +143,7 @@ impl Run {
         // The parser has already validated the fault's name.
         let Some(mut fault) = catalog::find(&act.fault) else { return };
         let from_ms = self.now_ms();
-        let begun = fault.inject(&mut self.stage).await;
+        let begun = fault.inject(&mut self.cluster).await;
         let (targets, injection, why) = match begun {
             Ok(InjectOutcome::Injected(targets)) => {
                 (targets, Injection::Indeterminate, String::new())
@@ -162,7 +162,7 @@ impl Run {
     }
 
     async fn heal(&mut self, Open { mut fault, record, .. }: Open) {
-        let healed = fault.heal(&mut self.stage).await;
+        let healed = fault.heal(&mut self.cluster).await;
         let until_ms = self.now_ms();
         let Some(record) = self.records.get_mut(record) else { return };
         record.until_ms = Some(until_ms);
@@ -182,14 +182,14 @@ impl Run {
 
     /// Removes all network rules, restarts stopped replicas, and waits until all are ready.
     async fn recover(&mut self) -> Result<(), ChaosError> {
-        if let Some(links) = self.stage.group.links() {
+        if let Some(links) = self.cluster.group.links() {
             links.clear();
         }
         let deadline = self.host.clock.now() + BACK_LIMIT;
-        let all: Vec<_> = self.stage.indices().collect();
+        let all: Vec<_> = self.cluster.indices().collect();
         loop {
-            self.stage.revive(&all)?;
-            let back = self.stage.group.wait_all_ready(Duration::from_secs(20)).await;
+            self.cluster.revive(&all)?;
+            let back = self.cluster.group.wait_all_ready(Duration::from_secs(20)).await;
             if back.is_ok() || self.host.clock.now() >= deadline {
                 return back;
             }
@@ -205,14 +205,14 @@ impl ScenarioRun {
         stopped: StoppedLoad,
         scenario: &Scenario,
     ) -> Result<(), ChaosError> {
-        self.violations.append(&mut run.stage.violations);
+        self.violations.append(&mut run.cluster.violations);
         if let Err(error) = back {
             // A group that fails to recover is a violation, not a harness error.
             self.violations.push(format!("the group did not recover: {error}"));
             return Ok(());
         }
-        let judged = stopped.judge(&run.host, &run.stage.group).await?;
-        let CheckResults { invariants, violations } = judged;
+        let results = stopped.judge(&run.host, &run.cluster.group).await?;
+        let CheckResults { invariants, violations } = results;
         self.violations.extend(violations);
         self.violations.extend(invariants::unmet(&invariants));
         for wanted in &scenario.invariants {
@@ -245,7 +245,7 @@ impl ScenarioRun {
     }
 
     /// Returns whether the run found no violations.
-    pub fn is_well(&self) -> bool {
+    pub fn passed(&self) -> bool {
         self.violations.is_empty()
     }
 

@@ -41,7 +41,7 @@ pub(super) async fn set(
     let registers = scenario.load.as_ref().map_or(0, |load| load.registers);
     let quiet = RegisterFleet::new(FleetFile::quiet(), registers);
     let fleet = match &scenario.machines {
-        Some(machines) => crew(machines, means.other_program.is_none()),
+        Some(machines) => fleet_file(machines, means.other_program.is_none()),
         None => quiet.file(),
     };
     let cloud = ["--boot-delay", "200ms", "--shutdown-delay", "200ms"].map(str::to_owned);
@@ -57,10 +57,10 @@ pub(super) async fn set(
     };
     let program = options.program.clone();
     let group = Group::start(host, options).await?;
-    let stage = TestCluster {
+    let cluster = TestCluster {
         host: host.clone(),
         group,
-        chance: SharedRng::seeded(seed),
+        rng: SharedRng::seeded(seed),
         other_program: means.other_program.clone(),
         program,
         crash_points: has_cloud.then_some(crash_points),
@@ -68,13 +68,13 @@ pub(super) async fn set(
         violations: Vec::new(),
         no_shim: means.shim.as_ref().err().cloned().unwrap_or_default(),
     };
-    Ok((stage, quiet, folder))
+    Ok((cluster, quiet, folder))
 }
 
 /// Returns the configuration for one fake cloud pool, with timeouts short enough to expire during
 /// the run. Terminated records are retained until the final check. Launch backoff keys are set only
 /// if `alone`, because the first release does not know them.
-fn crew(machines: &Machines, alone: bool) -> FleetFile {
+fn fleet_file(machines: &Machines, alone: bool) -> FleetFile {
     let launches = if alone { ", min_ready_time: 1s, launch_backoff: 100ms" } else { "" };
     let budget = if alone { "\n    max_repurchases_per_hour: 100000" } else { "" };
     let Machines { least, most, .. } = machines;

@@ -66,7 +66,7 @@ pub struct FaultControls {
 impl FaultControls {
     /// Creates the shim's files in `folder`. Also creates the data directory, so that its creation
     /// is not recorded as an unsynced operation.
-    pub(super) fn lay_out(folder: &Path, data_dir: &Path, library: &Path) -> io::Result<Self> {
+    pub(super) fn prepare(folder: &Path, data_dir: &Path, library: &Path) -> io::Result<Self> {
         fs::create_dir_all(folder)?;
         let file = OpenOptions::new()
             .create(true)
@@ -77,9 +77,9 @@ impl FaultControls {
         file.set_len(u64::try_from(SLOTS * size_of::<u64>()).unwrap_or(u64::MAX))?;
         let (folder, data_dir, library) =
             (folder.to_owned(), data_dir.to_owned(), library.to_owned());
-        let board = Self { folder, data_dir, library, file };
-        board.forget()?;
-        Ok(board)
+        let controls = Self { folder, data_dir, library, file };
+        controls.forget()?;
+        Ok(controls)
     }
 
     /// Returns the environment variables that load and configure the shim.
@@ -99,8 +99,8 @@ impl FaultControls {
     /// # Errors
     ///
     /// Fails if the control file cannot be written.
-    pub fn pull(&self, lever: FaultSwitch, value: i64) -> io::Result<()> {
-        self.file.write_all_at(&value.to_le_bytes(), lever as u64 * 8)
+    pub fn set(&self, switch: FaultSwitch, value: i64) -> io::Result<()> {
+        self.file.write_all_at(&value.to_le_bytes(), switch as u64 * 8)
     }
 
     /// Returns the counter's total since the control file was created.
@@ -152,13 +152,13 @@ mod tests {
     fn fault_switch_offsets_match_the_c_library() {
         let directory = tempfile::tempdir().unwrap();
         let (folder, data) = (directory.path().join("r1.shim"), directory.path().join("r1"));
-        let board = FaultControls::lay_out(&folder, &data, Path::new("/none.so")).unwrap();
-        board.pull(FaultSwitch::ClockOffsetMs, -3_600_000).unwrap();
+        let controls = FaultControls::prepare(&folder, &data, Path::new("/none.so")).unwrap();
+        controls.set(FaultSwitch::ClockOffsetMs, -3_600_000).unwrap();
         let bytes = fs::read(folder.join("board")).unwrap();
         assert_eq!(bytes.len(), SLOTS * 8);
         assert_eq!(&bytes[40..48], (-3_600_000_i64).to_le_bytes());
-        assert!(data.is_dir() && board.kept().is_dir());
-        assert_eq!(board.count(Counter::Unrecorded).unwrap(), 0);
+        assert!(data.is_dir() && controls.kept().is_dir());
+        assert_eq!(controls.count(Counter::Unrecorded).unwrap(), 0);
         let source = include_str!("../../shim/shim.c");
         let positions = ["SYNC_ERROR,", "WRITE_ERROR,", "SYNC_DELAY_US,", "WRITE_DELAY_US,"];
         let found: Vec<_> = positions.iter().map(|name| source.find(name).unwrap()).collect();

@@ -9,7 +9,7 @@ use std::{
 use navarch_host::SharedRng;
 use serde::Serialize;
 
-use super::{Counter, FaultControls, Journal, Note, Operation, UnsyncedWrites};
+use super::{Counter, FaultControls, Journal, JournalEntry, Operation, UnsyncedWrites};
 
 /// The effect of a simulated power loss on one replica's files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -27,9 +27,9 @@ pub struct Damage {
 }
 
 /// Simulates power loss by rolling back unsynced changes in the files of a killed replica.
-pub struct Cut<'a> {
-    board: &'a FaultControls,
-    chance: &'a SharedRng,
+pub struct PowerCut<'a> {
+    controls: &'a FaultControls,
+    rng: &'a SharedRng,
     survivors: UnsyncedWrites,
     files: HashMap<u64, File>,
     damage: Damage,
@@ -42,7 +42,7 @@ struct Undone {
     new: Vec<u8>,
 }
 
-impl<'a> Cut<'a> {
+impl<'a> PowerCut<'a> {
     /// Rolls the replica's files back to their synced state, then reapplies the unsynced changes
     /// that `survivors` selects. The result counts as synced.
     ///
@@ -50,40 +50,41 @@ impl<'a> Cut<'a> {
     ///
     /// Fails if the shim's journal is incomplete or a file cannot be changed.
     pub fn make(
-        board: &'a FaultControls,
-        chance: &'a SharedRng,
+        controls: &'a FaultControls,
+        rng: &'a SharedRng,
         survivors: UnsyncedWrites,
     ) -> io::Result<Damage> {
-        let unrecorded = board.count(Counter::Unrecorded)?;
-        if unrecorded > 0 || board.count(Counter::Attached)? == 0 {
+        let unrecorded = controls.count(Counter::Unrecorded)?;
+        if unrecorded > 0 || controls.count(Counter::Attached)? == 0 {
             let problem = format!("the shim was not loaded, or missed {unrecorded} operations");
             return Err(io::Error::other(problem));
         }
-        let journal = Journal::read(board)?;
+        let journal = Journal::read(controls)?;
         let mut files = HashMap::new();
-        for folder in [board.data_dir(), &board.kept()] {
+        for folder in [controls.data_dir(), &controls.kept()] {
             open_all(folder, &mut files)?;
         }
-        let mut cut = Self { board, chance, survivors, files, damage: Damage::default() };
-        let lost: Vec<_> = journal.judged().into_iter().filter(|(_, durable)| !durable).collect();
-        let lost: Vec<&Note> = lost.into_iter().map(|(note, _)| note).collect();
+        let mut cut = Self { controls, rng, survivors, files, damage: Damage::default() };
+        let lost: Vec<_> =
+            journal.with_durability().into_iter().filter(|(_, durable)| !durable).collect();
+        let lost: Vec<&JournalEntry> = lost.into_iter().map(|(entry, _)| entry).collect();
         let gone = cut.lost_entry_changes(&lost);
         let undone = cut.undo(&lost, &gone)?;
         cut.reapply_survivors(&undone)?;
         let damage = cut.damage;
-        board.forget()?;
+        controls.forget()?;
         Ok(damage)
     }
 
     /// Returns the indices in `lost` of the directory entry changes to roll back.
-    fn lost_entry_changes(&mut self, lost: &[&Note]) -> HashSet<usize> {
+    fn lost_entry_changes(&mut self, lost: &[&JournalEntry]) -> HashSet<usize> {
         let mut by_folder: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
-        for (index, note) in lost.iter().enumerate().filter(|(_, note)| note.is_entry_change()) {
-            by_folder.entry(note.inode).or_default().push(index);
+        for (index, entry) in lost.iter().enumerate().filter(|(_, entry)| entry.is_entry_change()) {
+            by_folder.entry(entry.inode).or_default().push(index);
         }
         let mut gone = HashSet::new();
         for indices in by_folder.values() {
-            let kept = self.survivors.names(self.chance, indices.len());
+            let kept = self.survivors.names(self.rng, indices.len());
             self.damage.unsynced_names += indices.len();
             self.damage.lost_names += indices.len() - kept;
             gone.extend(indices.iter().skip(kept));
@@ -92,21 +93,21 @@ impl<'a> Cut<'a> {
     }
 
     /// Undoes the unsynced operations in reverse order.
-    fn undo(&mut self, lost: &[&Note], gone: &HashSet<usize>) -> io::Result<Vec<Undone>> {
+    fn undo(&mut self, lost: &[&JournalEntry], gone: &HashSet<usize>) -> io::Result<Vec<Undone>> {
         let mut undone = Vec::new();
-        for (index, note) in lost.iter().enumerate().rev() {
-            match &note.operation {
+        for (index, entry) in lost.iter().enumerate().rev() {
+            match &entry.operation {
                 Operation::SyncBegins { .. } | Operation::SyncEnds { .. } => {}
                 Operation::Write { offset, old_size, old } => {
                     self.damage.unsynced += 1;
-                    if let Some(file) = self.files.get(&note.inode) {
-                        undone.push(undo_write(file, note.inode, *offset, *old_size, old)?);
+                    if let Some(file) = self.files.get(&entry.inode) {
+                        undone.push(undo_write(file, entry.inode, *offset, *old_size, old)?);
                     }
                 }
                 Operation::Truncate { length, old_size, old } => {
                     self.damage.unsynced += 1;
                     self.damage.lost += 1;
-                    if let Some(file) = self.files.get(&note.inode) {
+                    if let Some(file) = self.files.get(&entry.inode) {
                         file.set_len(*old_size)?;
                         file.write_all_at(old, *length)?;
                     }
@@ -117,7 +118,7 @@ impl<'a> Cut<'a> {
                 | Operation::MakeDirectory { .. }
                 | Operation::RemoveDirectory { .. } => {
                     if gone.contains(&index) {
-                        self.undo_entry_change(&note.operation)?;
+                        self.undo_entry_change(&entry.operation)?;
                     }
                 }
             }
@@ -127,7 +128,7 @@ impl<'a> Cut<'a> {
     }
 
     fn undo_entry_change(&self, operation: &Operation) -> io::Result<()> {
-        let kept = |number: &u64| self.board.kept().join(number.to_string());
+        let kept = |number: &u64| self.controls.kept().join(number.to_string());
         match operation {
             Operation::Create { path } => unless_missing(fs::remove_file(path)),
             Operation::Rename { from, to, kept: number } => {
@@ -151,7 +152,7 @@ impl<'a> Cut<'a> {
     fn reapply_survivors(&mut self, undone: &[Undone]) -> io::Result<()> {
         for Undone { inode, offset, new } in undone {
             let length = u64::try_from(new.len()).unwrap_or(u64::MAX);
-            let parts = self.survivors.parts(self.chance, *offset, length);
+            let parts = self.survivors.parts(self.rng, *offset, length);
             let surviving: u64 = parts.iter().map(|(from, to)| to - from).sum();
             self.damage.lost += usize::from(surviving == 0);
             self.damage.torn += usize::from(surviving > 0 && surviving < length);

@@ -26,13 +26,13 @@ impl Shim {
     /// # Errors
     ///
     /// Fails if the files cannot be created.
-    pub fn board(
+    pub fn controls(
         &self,
         directory: &Path,
         paths: &ReplicaPaths,
     ) -> Result<FaultControls, ChaosError> {
         let folder = directory.join(format!("{}.shim", paths.name));
-        let made = FaultControls::lay_out(&folder, &paths.data_dir, self.0.library());
+        let made = FaultControls::prepare(&folder, &paths.data_dir, self.0.library());
         made.map_err(ChaosError::system(format!("create the shim files for {}", paths.name)))
     }
 }

@@ -4,12 +4,12 @@ use navarch_host::SharedRng;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::{Counter, Cut, Damage, FaultControls, FaultSwitch, Shim, UnsyncedWrites};
+use super::{Counter, Damage, FaultControls, FaultSwitch, PowerCut, Shim, UnsyncedWrites};
 use crate::proc::ReplicaPaths;
 
 /// Sets up a data directory with the shim. Prints a skip message and returns `None` if there is no
 /// C compiler.
-async fn board() -> Option<(TempDir, Shim, FaultControls)> {
+async fn controls() -> Option<(TempDir, Shim, FaultControls)> {
     let shim = match Shim::build().await.unwrap() {
         Ok(shim) => shim,
         Err(why) => {
@@ -29,25 +29,25 @@ async fn board() -> Option<(TempDir, Shim, FaultControls)> {
         config: root.join("r1.yaml"),
         log: root.join("r1.log"),
     };
-    let board = shim.board(&root, &paths).unwrap();
-    Some((directory, shim, board))
+    let controls = shim.controls(&root, &paths).unwrap();
+    Some((directory, shim, controls))
 }
 
 /// Runs a shell script under the shim with `$d` set to the data directory. Returns its success and
 /// output.
-async fn run(board: &FaultControls, script: &str) -> (bool, String) {
-    let script = format!("set -e; d={}; {script}", board.data_dir().display());
+async fn run(controls: &FaultControls, script: &str) -> (bool, String) {
+    let script = format!("set -e; d={}; {script}", controls.data_dir().display());
     let mut command = Command::new("/bin/sh");
-    let output = command.args(["-c", &script]).envs(board.environment()).output().await.unwrap();
+    let output = command.args(["-c", &script]).envs(controls.environment()).output().await.unwrap();
     (output.status.success(), String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-async fn succeeds(board: &FaultControls, script: &str) {
-    assert!(run(board, script).await.0, "{script}");
+async fn succeeds(controls: &FaultControls, script: &str) {
+    assert!(run(controls, script).await.0, "{script}");
 }
 
-fn cut(board: &FaultControls, survivors: UnsyncedWrites) -> Damage {
-    Cut::make(board, &SharedRng::seeded(1), survivors).unwrap()
+fn cut(controls: &FaultControls, survivors: UnsyncedWrites) -> Damage {
+    PowerCut::make(controls, &SharedRng::seeded(1), survivors).unwrap()
 }
 
 fn text(path: &Path) -> Option<String> {
@@ -61,30 +61,30 @@ const UNSYNCED: &str = "printf bbbb >> $d/kept; printf new > $d/fresh; mv $d/fre
 
 #[tokio::test]
 async fn power_loss_without_survivors_keeps_only_synced_data() {
-    let Some((_directory, _shim, board)) = board().await else { return };
-    succeeds(&board, SYNCED).await;
-    succeeds(&board, UNSYNCED).await;
-    let file = |name: &str| text(&board.data_dir().join(name));
+    let Some((_directory, _shim, controls)) = controls().await else { return };
+    succeeds(&controls, SYNCED).await;
+    succeeds(&controls, UNSYNCED).await;
+    let file = |name: &str| text(&controls.data_dir().join(name));
     assert_eq!(file("replaced").as_deref(), Some("new"));
-    let damage = cut(&board, UnsyncedWrites::None);
+    let damage = cut(&controls, UnsyncedWrites::None);
     assert_eq!(file("kept").as_deref(), Some("aaaa"));
     assert_eq!(file("replaced").as_deref(), Some("old"));
     assert_eq!(file("removed").as_deref(), Some("x"));
     assert_eq!(file("fresh"), None);
-    assert!(!board.data_dir().join("folder").exists());
+    assert!(!controls.data_dir().join("folder").exists());
     assert_eq!((damage.unsynced_names, damage.lost_names), (5, 5), "{damage:?}");
     assert!(damage.lost >= 2, "{damage:?}");
     // After a power loss, the remaining data counts as synced, so a second loss changes nothing.
-    assert_eq!(cut(&board, UnsyncedWrites::None), Damage::default());
+    assert_eq!(cut(&controls, UnsyncedWrites::None), Damage::default());
 }
 
 #[tokio::test]
 async fn power_loss_can_keep_all_unsynced_data() {
-    let Some((_directory, _shim, board)) = board().await else { return };
-    succeeds(&board, SYNCED).await;
-    succeeds(&board, UNSYNCED).await;
-    let damage = cut(&board, UnsyncedWrites::All);
-    let file = |name: &str| text(&board.data_dir().join(name));
+    let Some((_directory, _shim, controls)) = controls().await else { return };
+    succeeds(&controls, SYNCED).await;
+    succeeds(&controls, UNSYNCED).await;
+    let damage = cut(&controls, UnsyncedWrites::All);
+    let file = |name: &str| text(&controls.data_dir().join(name));
     assert_eq!(file("kept").as_deref(), Some("aaaabbbb"));
     assert_eq!(file("replaced").as_deref(), Some("new"));
     assert_eq!(file("removed"), None);
@@ -93,37 +93,37 @@ async fn power_loss_can_keep_all_unsynced_data() {
 
 #[tokio::test]
 async fn forget_syncs_switch_makes_synced_write_lose_data() {
-    let Some((_directory, _shim, board)) = board().await else { return };
-    succeeds(&board, SYNCED).await;
-    board.pull(FaultSwitch::ForgetSyncs, 1).unwrap();
-    succeeds(&board, "printf bbbb >> $d/kept; sync $d/kept").await;
-    cut(&board, UnsyncedWrites::None);
-    assert_eq!(text(&board.data_dir().join("kept")).as_deref(), Some("aaaa"));
+    let Some((_directory, _shim, controls)) = controls().await else { return };
+    succeeds(&controls, SYNCED).await;
+    controls.set(FaultSwitch::ForgetSyncs, 1).unwrap();
+    succeeds(&controls, "printf bbbb >> $d/kept; sync $d/kept").await;
+    cut(&controls, UnsyncedWrites::None);
+    assert_eq!(text(&controls.data_dir().join("kept")).as_deref(), Some("aaaa"));
 }
 
 #[tokio::test]
 async fn shim_injects_disk_errors_and_clock_offset_while_enabled() {
-    let Some((directory, _shim, board)) = board().await else { return };
-    succeeds(&board, SYNCED).await;
-    let syncs = board.count(Counter::Syncs).unwrap();
+    let Some((directory, _shim, controls)) = controls().await else { return };
+    succeeds(&controls, SYNCED).await;
+    let syncs = controls.count(Counter::Syncs).unwrap();
     assert!(syncs >= 4, "{syncs}");
-    board.pull(FaultSwitch::SyncError, 5).unwrap();
-    assert!(!run(&board, "sync $d/kept").await.0);
-    assert_eq!(board.count(Counter::FailedSyncs).unwrap(), 1);
-    board.pull(FaultSwitch::SyncError, 0).unwrap();
-    board.pull(FaultSwitch::WriteError, 28).unwrap();
-    assert!(!run(&board, "printf x > $d/more").await.0);
+    controls.set(FaultSwitch::SyncError, 5).unwrap();
+    assert!(!run(&controls, "sync $d/kept").await.0);
+    assert_eq!(controls.count(Counter::FailedSyncs).unwrap(), 1);
+    controls.set(FaultSwitch::SyncError, 0).unwrap();
+    controls.set(FaultSwitch::WriteError, 28).unwrap();
+    assert!(!run(&controls, "printf x > $d/more").await.0);
     let elsewhere = directory.path().join("elsewhere").display().to_string();
-    succeeds(&board, &format!("printf x > {elsewhere}")).await;
-    board.pull(FaultSwitch::WriteError, 0).unwrap();
-    succeeds(&board, "printf x > $d/more; sync $d/more").await;
-    let clock = async || -> i64 { run(&board, "date +%s").await.1.parse().unwrap() };
+    succeeds(&controls, &format!("printf x > {elsewhere}")).await;
+    controls.set(FaultSwitch::WriteError, 0).unwrap();
+    succeeds(&controls, "printf x > $d/more; sync $d/more").await;
+    let clock = async || -> i64 { run(&controls, "date +%s").await.1.parse().unwrap() };
     let before = clock().await;
-    board.pull(FaultSwitch::ClockOffsetMs, -3_600_000).unwrap();
+    controls.set(FaultSwitch::ClockOffsetMs, -3_600_000).unwrap();
     let jumped = clock().await - before;
     assert!((-3_600..-3_500).contains(&jumped), "{jumped}");
-    assert!(board.count(Counter::Shifted).unwrap() > 0);
-    board.pull(FaultSwitch::ClockOffsetMs, 0).unwrap();
+    assert!(controls.count(Counter::Shifted).unwrap() > 0);
+    controls.set(FaultSwitch::ClockOffsetMs, 0).unwrap();
     assert!((0..60).contains(&(clock().await - before)));
-    assert_eq!(board.count(Counter::Unrecorded).unwrap(), 0);
+    assert_eq!(controls.count(Counter::Unrecorded).unwrap(), 0);
 }

@@ -17,8 +17,8 @@ pub enum UnsyncedWrites {
 
 impl UnsyncedWrites {
     /// Chooses a random variant, most often `Some`.
-    pub fn draw(chance: &SharedRng) -> Self {
-        match chance.below(8) {
+    pub fn draw(rng: &SharedRng) -> Self {
+        match rng.below(8) {
             0 | 1 => Self::None,
             2 => Self::All,
             3..=5 => Self::Some { sector: 512 },
@@ -27,14 +27,14 @@ impl UnsyncedWrites {
     }
 
     /// Returns the file ranges that survive from a write of `length` bytes at `offset`.
-    pub(super) fn parts(self, chance: &SharedRng, offset: u64, length: u64) -> Vec<(u64, u64)> {
+    pub(super) fn parts(self, rng: &SharedRng, offset: u64, length: u64) -> Vec<(u64, u64)> {
         let end = offset + length;
         let sector = match self {
             Self::None => return Vec::new(),
             Self::All => return vec![(offset, end)],
             Self::Some { sector } => sector,
         };
-        match chance.below(3) {
+        match rng.below(3) {
             0 => return Vec::new(),
             1 => return vec![(offset, end)],
             _ => {}
@@ -43,7 +43,7 @@ impl UnsyncedWrites {
         let mut at = offset;
         while at < end {
             let next = ((at / sector + 1) * sector).min(end);
-            if chance.below(2) == 0 {
+            if rng.below(2) == 0 {
                 parts.push((at, next));
             }
             at = next;
@@ -53,11 +53,11 @@ impl UnsyncedWrites {
 
     /// Returns how many of a directory's `count` entry changes survive. They are always the oldest,
     /// because file systems preserve their order.
-    pub(super) fn names(self, chance: &SharedRng, count: usize) -> usize {
+    pub(super) fn names(self, rng: &SharedRng, count: usize) -> usize {
         match self {
             Self::None => 0,
             Self::All => count,
-            Self::Some { .. } => chance.below(count + 1),
+            Self::Some { .. } => rng.below(count + 1),
         }
     }
 }
@@ -68,18 +68,18 @@ mod tests {
 
     #[test]
     fn torn_writes_split_at_sector_boundaries() {
-        let chance = SharedRng::seeded(5);
+        let rng = SharedRng::seeded(5);
         let some = UnsyncedWrites::Some { sector: 512 };
         let mut torn = 0;
         for _ in 0..200 {
-            for (from, to) in some.parts(&chance, 700, 2_000) {
+            for (from, to) in some.parts(&rng, 700, 2_000) {
                 torn += usize::from((from, to) != (700, 2_700));
                 assert!(from == 700 || from % 512 == 0, "{from}");
                 assert!(to == 2_700 || to % 512 == 0, "{to}");
             }
         }
         assert!(torn > 50, "{torn}");
-        assert_eq!(UnsyncedWrites::None.parts(&chance, 0, 9), []);
-        assert_eq!(UnsyncedWrites::All.parts(&chance, 0, 9), [(0, 9)]);
+        assert_eq!(UnsyncedWrites::None.parts(&rng, 0, 9), []);
+        assert_eq!(UnsyncedWrites::All.parts(&rng, 0, 9), [(0, 9)]);
     }
 }

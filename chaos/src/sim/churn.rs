@@ -17,9 +17,9 @@ const SILENCE: Duration = Duration::from_secs(9);
 /// nodes as unhealthy. Failed actions are not retried.
 pub(super) struct Churn {
     pub(super) operator: Operator,
-    pub(super) market: CloudModel,
+    pub(super) cloud_model: CloudModel,
     pub(super) clock: Clock,
-    pub(super) chance: SharedRng,
+    pub(super) rng: SharedRng,
 }
 
 /// A change that the churn generator makes to the fleet.
@@ -46,8 +46,8 @@ impl Churn {
     /// Performs random actions until the future is dropped.
     pub(super) async fn run(self) {
         loop {
-            self.clock.sleep(LONGEST_PAUSE.mul_f64(self.chance.share())).await;
-            let action = ACTIONS[self.chance.below(ACTIONS.len())];
+            self.clock.sleep(LONGEST_PAUSE.mul_f64(self.rng.share())).await;
+            let action = ACTIONS[self.rng.below(ACTIONS.len())];
             // A failed action is skipped, because another follows soon.
             let _ = self.perform(action).await;
         }
@@ -57,18 +57,18 @@ impl Churn {
         match action {
             Action::Scale => self.scale().await,
             Action::Silence => {
-                self.market.silence(&self.victim()?);
+                self.cloud_model.silence(&self.victim()?);
                 Some(())
             }
             Action::SilenceTemporarily => {
                 let machine = self.victim()?;
-                self.market.silence(&machine);
+                self.cloud_model.silence(&machine);
                 self.clock.sleep(SILENCE).await;
-                self.market.revive(&machine);
+                self.cloud_model.revive(&machine);
                 Some(())
             }
             Action::DeleteInstance => {
-                self.market.reclaim(&self.victim()?);
+                self.cloud_model.reclaim(&self.victim()?);
                 Some(())
             }
             Action::ReportUnhealthy => self.report_unhealthy().await.map(drop),
@@ -82,7 +82,7 @@ impl Churn {
     }
 
     async fn scale(&self) -> Option<()> {
-        let nodes = u32::try_from(8 + self.chance.below(9)).unwrap_or(8);
+        let nodes = u32::try_from(8 + self.rng.below(9)).unwrap_or(8);
         let name = "by-hand".to_owned();
         let request = api::ScalePoolRequest { name, nodes, hold_ms: Some(0), ..Default::default() };
         self.operator.call::<ScalePool>(request).await.map(drop)
@@ -90,8 +90,8 @@ impl Churn {
 
     /// Returns a random instance whose agent is running.
     fn victim(&self) -> Option<String> {
-        let powered = self.market.powered();
-        powered.get(self.chance.below(powered.len())).cloned()
+        let running_agents = self.cloud_model.running_agents();
+        running_agents.get(self.rng.below(running_agents.len())).cloned()
     }
 
     /// Sends two unhealthy reports for a random node and returns its ID, which is also its cloud

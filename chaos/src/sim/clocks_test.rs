@@ -38,18 +38,18 @@ const LIMIT: Duration = Duration::from_secs(60);
 #[test]
 fn replica_clock_off_by_a_year_expires_no_tokens_or_nodes() {
     for wrong_by_ms in [-YEAR_MS, YEAR_MS] {
-        with_deep_stack("simulation", 64 << 20, || play(wrong_by_ms)).unwrap();
+        with_deep_stack("simulation", 64 << 20, || run_with_clock_error(wrong_by_ms)).unwrap();
     }
 }
 
-fn play(wrong_by_ms: i64) {
+fn run_with_clock_error(wrong_by_ms: i64) {
     let folder = tempfile::tempdir().unwrap();
     let trace = Trace::new(false, None).unwrap();
-    let market = CloudModel::new(SharedRng::seeded(7), trace.clone());
-    let replica = |index| Replica::new(index, REPLICAS, folder.path(), &market, &trace);
+    let cloud_model = CloudModel::new(SharedRng::seeded(7), trace.clone());
+    let replica = |index| Replica::new(index, REPLICAS, folder.path(), &cloud_model, &trace);
     let replicas: Vec<_> = (0..REPLICAS).map(replica).collect();
     replicas[0].set_wall_ms(wrong_by_ms);
-    let mut sim = simulation(7, &replicas, &market, &trace);
+    let mut sim = simulation(7, &replicas, &cloud_model, &trace);
     sim.client(CLIENTS, async move {
         let network = Arc::new(SimulatedNetwork::new(CLIENTS, trace));
         let host = Host { clock: Clock::system(), spawner: Arc::new(OneThread), network };

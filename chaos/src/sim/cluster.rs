@@ -57,7 +57,7 @@ enum Action {
 pub(super) struct SimCluster<'a> {
     pub(super) sim: Sim<'a>,
     replicas: Vec<Replica>,
-    market: CloudModel,
+    cloud_model: CloudModel,
     trace: Trace,
     /// Pending actions, keyed by due time and a sequence number that orders simultaneous actions.
     agenda: BTreeMap<(Duration, usize), Action>,
@@ -70,13 +70,13 @@ impl<'a> SimCluster<'a> {
     pub(super) fn new(
         sim: Sim<'a>,
         replicas: Vec<Replica>,
-        market: CloudModel,
+        cloud_model: CloudModel,
         trace: Trace,
     ) -> Self {
         Self {
             sim,
             replicas,
-            market,
+            cloud_model,
             trace,
             agenda: BTreeMap::new(),
             acts: 0,
@@ -180,12 +180,12 @@ impl<'a> SimCluster<'a> {
             | FaultKind::CloudRefuses
             | FaultKind::ReusedIds
             | FaultKind::OddListing => {
-                self.market.set_fault(fault.kind.of_the_cloud());
+                self.cloud_model.set_fault(fault.kind.cloud_fault());
                 if FaultKind::LAUNCH_FAULTS.contains(&fault.kind) {
-                    self.market.reclaim_some(RECLAIMED_BY_LAUNCH_FAULT);
+                    self.cloud_model.reclaim_some(RECLAIMED_BY_LAUNCH_FAULT);
                 }
-                self.market.set_request_faults(fault.kind.cloud_faults().to_vec());
-                self.market.cut_off(leader, fault.kind == FaultKind::CloudOnly);
+                self.cloud_model.set_request_faults(fault.kind.cloud_faults().to_vec());
+                self.cloud_model.cut_off(leader, fault.kind == FaultKind::CloudOnly);
                 self.plan(fault.until, Action::ClearCloud);
                 vec!["cloud".to_owned(), self.name(leader)]
             }
@@ -320,9 +320,9 @@ impl<'a> SimCluster<'a> {
                 self.replicas[index].disk().refuse_syncs(kind);
             }
             Action::ClearCloud => {
-                self.market.set_request_faults(Vec::new());
-                self.market.set_fault(None);
-                (0..self.replicas.len()).for_each(|index| self.market.cut_off(index, false));
+                self.cloud_model.set_request_faults(Vec::new());
+                self.cloud_model.set_fault(None);
+                (0..self.replicas.len()).for_each(|index| self.cloud_model.cut_off(index, false));
             }
         }
     }

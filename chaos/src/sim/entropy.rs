@@ -22,7 +22,7 @@ impl Entropy {
     ///
     /// Fails if there is no C compiler.
     pub async fn compile() -> Result<Self, ChaosError> {
-        let compiled = Preload::compile("source-of-chance", SOURCE).await?;
+        let compiled = Preload::compile("entropy", SOURCE).await?;
         let missing = |problem| ChaosError::Tool { program: "simulation".to_owned(), problem };
         compiled.map(Self).map_err(missing)
     }

@@ -138,7 +138,7 @@ impl FaultKind {
     }
 
     /// Returns the cloud-wide fault that this kind enables, if any.
-    pub(super) fn of_the_cloud(self) -> Option<CloudFault> {
+    pub(super) fn cloud_fault(self) -> Option<CloudFault> {
         match self {
             Self::SoldDead => Some(CloudFault::SellsDead),
             Self::NeverBoots => Some(CloudFault::NeverBoots),

@@ -66,13 +66,22 @@ pub(super) struct CheckResults {
     pub(super) violations: Vec<String>,
 }
 
+/// The client load during a simulation.
+const WORKLOAD: WorkloadOptions = WorkloadOptions {
+    writers: 3,
+    write_pause: Duration::from_millis(250),
+    // Nodes without heartbeats would use up the rate limit on losses and delay the pools' nodes.
+    new_nodes: 0,
+    read_pause: Duration::from_millis(150),
+};
+
 /// Runs a simulation's workload and checks on a dedicated simulated host.
 pub(super) struct Judge {
     pub(super) host: Host,
     /// Each replica's name and a client that connects only to it.
     pub(super) replicas: Vec<(String, Client)>,
-    pub(super) market: CloudModel,
-    pub(super) chance: SharedRng,
+    pub(super) cloud_model: CloudModel,
+    pub(super) rng: SharedRng,
     pub(super) trace: Trace,
     /// Becomes true when all faults are healed.
     pub(super) healed: watch::Receiver<bool>,
@@ -88,31 +97,23 @@ impl Judge {
         })
         .await?;
         self.trace.log(format_args!("the group is serving"));
-        let load = WorkloadOptions {
-            writers: 3,
-            write_pause: Duration::from_millis(250),
-            // Nodes without heartbeats would use up the rate limit on losses and delay the pools'
-            // nodes.
-            new_nodes: 0,
-            read_pause: Duration::from_millis(150),
-        };
-        let follower = EventWatcher::start(&self.host, client.clone(), 0);
-        let workload = Workload::start(&self.host, &self, load)?;
-        let unrest = Churn {
+        let watcher = EventWatcher::start(&self.host, client.clone(), 0);
+        let workload = Workload::start(&self.host, &self, WORKLOAD)?;
+        let churn = Churn {
             operator: Operator::new(client.clone()),
-            market: self.market.clone(),
+            cloud_model: self.cloud_model.clone(),
             clock: self.host.clock.clone(),
-            chance: self.chance.clone(),
+            rng: self.rng.clone(),
         };
         let seen = Mutex::default();
-        let dismissal = RevocationCheck { judge: &self, client: &client, seen: &seen };
+        let revocation = RevocationCheck { judge: &self, client: &client, seen: &seen };
         let mut healed = self.healed.clone();
         tokio::select! {
             // This cannot fail, because the sender lives as long as the simulation.
             _ = healed.wait_for(|healed| *healed) => {}
-            () = unrest.run() => {}
+            () = churn.run() => {}
             () = self.raise_levels(&client) => {}
-            () = dismissal.run() => {}
+            () = revocation.run() => {}
         }
         until(&self.host, "upgrade to the highest feature level", FORM_LIMIT, || {
             self.raise_level(&client)
@@ -121,14 +122,14 @@ impl Judge {
         self.host.clock.sleep(AFTERMATH).await;
         let history = workload.stop().await;
         self.trace.log(format_args!("clients have stopped"));
-        let (host, market, trace) = (&self.host, &self.market, &self.trace);
+        let (host, cloud_model, trace) = (&self.host, &self.cloud_model, &self.trace);
         let operator = Operator::new(client.clone());
-        let settled = RecoveryPhase { host, operator, market, trace }.settle().await;
-        let checked = conclude(&self.host, &self, &history, follower).await?;
+        let settled = RecoveryPhase { host, operator, cloud_model, trace }.settle().await;
+        let checked = conclude(&self.host, &self, &history, watcher).await?;
         self.trace.log(format_args!("state {} at {}", checked.state_hash, checked.applied_index));
         let evidence = self.evidence(&client).await?;
         for event in evidence.journal() {
-            self.trace.note(format_args!("{event:?}"));
+            self.trace.record(format_args!("{event:?}"));
         }
         let counts = history.counts();
         let mut fleet_results = invariants::judge(&FLEET_INVARIANTS, &evidence);
@@ -172,8 +173,8 @@ impl Judge {
     async fn evidence(&self, client: &Client) -> Result<Evidence, ChaosError> {
         Ok(Evidence {
             journals: group::journals(self).await?,
-            ledger: Some(self.market.ledger()),
-            machines: Some(self.market.live().into_keys().collect()),
+            ledger: Some(self.cloud_model.ledger()),
+            machines: Some(self.cloud_model.live().into_keys().collect()),
             instances: Some(group::instances(client).await?),
             pools: Some(group::pools(client).await?),
             maxima: MAXIMA.map(|(pool, most)| (pool.to_owned(), most)).into(),

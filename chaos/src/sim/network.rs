@@ -69,7 +69,7 @@ impl Network for SimulatedNetwork {
         Box::pin(async move {
             let to = to?;
             let connected = TcpStream::connect((to.as_str(), port)).await;
-            network.trace.note(format_args!(
+            network.trace.record(format_args!(
                 "{} -> {to}:{port} {}",
                 network.host,
                 connected.is_ok()
@@ -132,7 +132,7 @@ impl AsyncWrite for Watched {
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(context, bytes);
         if let Poll::Ready(Ok(count)) = &written {
-            self.trace.note(format_args!("{} writes {count}", self.host));
+            self.trace.record(format_args!("{} writes {count}", self.host));
         }
         written
     }

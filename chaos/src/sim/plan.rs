@@ -44,15 +44,15 @@ impl Plan {
     /// Generates the plan for `seed` with a fault phase of `length`. Fault kinds are equally
     /// likely, and faults in the same subsystem never overlap.
     pub fn draw(seed: u64, length: Duration) -> Self {
-        let chance = SharedRng::seeded(seed);
-        let count = MIN_FAULTS + chance.below(MAX_FAULTS - MIN_FAULTS + 1);
+        let rng = SharedRng::seeded(seed);
+        let count = MIN_FAULTS + rng.below(MAX_FAULTS - MIN_FAULTS + 1);
         let mut faults: Vec<Fault> = Vec::new();
         for _ in 0..count {
             let usual = FaultKind::ALL.len() - FaultKind::LAUNCH_FAULTS.len();
-            let kind = FaultKind::ALL[chance.below(usual)];
+            let kind = FaultKind::ALL[rng.below(usual)];
             let room = length.saturating_sub(FIRST + SHORTEST);
-            let from = FIRST + room.mul_f64(chance.share());
-            let lasts = SHORTEST + (LONGEST - SHORTEST).mul_f64(chance.share().powi(2));
+            let from = FIRST + room.mul_f64(rng.share());
+            let lasts = SHORTEST + (LONGEST - SHORTEST).mul_f64(rng.share().powi(2));
             let until = (from + lasts).min(length);
             let fault = Fault { kind, from: whole_ms(from), until: whole_ms(until) };
             if faults.iter().all(|other| are_compatible(other, &fault)) {
@@ -78,11 +78,11 @@ impl Plan {
 
 /// Draws a launch fault for half of all seeds, without affecting the seed's other faults.
 fn draw_launch_fault(seed: u64, length: Duration) -> Option<Fault> {
-    let chance = SharedRng::seeded(seed ^ LAUNCH_FAULT_SALT);
+    let rng = SharedRng::seeded(seed ^ LAUNCH_FAULT_SALT);
     let kinds = FaultKind::LAUNCH_FAULTS;
-    let kind = *kinds.get(chance.below(2 * kinds.len()))?;
+    let kind = *kinds.get(rng.below(2 * kinds.len()))?;
     let room = length.saturating_sub(FIRST + LAUNCH_FAULT_DURATION);
-    let from = whole_ms(FIRST + room.mul_f64(chance.share()));
+    let from = whole_ms(FIRST + room.mul_f64(rng.share()));
     let until = (from + LAUNCH_FAULT_DURATION).min(length);
     (from < until).then_some(Fault { kind, from, until })
 }
@@ -90,12 +90,12 @@ fn draw_launch_fault(seed: u64, length: Duration) -> Option<Fault> {
 /// Draws upgrade times for half of all seeds, which then start on the previous release. Does not
 /// affect the seed's faults.
 fn draw_upgrades(seed: u64, length: Duration) -> Vec<Duration> {
-    let chance = SharedRng::seeded(seed ^ UPGRADE_SALT);
-    if chance.below(2) == 0 {
+    let rng = SharedRng::seeded(seed ^ UPGRADE_SALT);
+    if rng.below(2) == 0 {
         return Vec::new();
     }
     let room = length.saturating_sub(FIRST);
-    (0..REPLICAS).map(|_| whole_ms(FIRST + room.mul_f64(chance.share()))).collect()
+    (0..REPLICAS).map(|_| whole_ms(FIRST + room.mul_f64(rng.share()))).collect()
 }
 
 fn are_compatible(one: &Fault, other: &Fault) -> bool {

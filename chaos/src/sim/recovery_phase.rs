@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) struct RecoveryPhase<'a> {
     pub(super) host: &'a Host,
     pub(super) operator: Operator,
-    pub(super) market: &'a CloudModel,
+    pub(super) cloud_model: &'a CloudModel,
     pub(super) trace: &'a Trace,
 }
 
@@ -52,12 +52,12 @@ impl RecoveryPhase<'_> {
     async fn missing(&self) -> Result<(), String> {
         let listed = self.operator.call::<ListPools>(ListPoolsRequest {}).await;
         let pools = listed.ok_or("cannot list the pools")?.pools;
-        let powered = self.market.powered();
+        let running_agents = self.cloud_model.running_agents();
         let mut in_cloud: BTreeMap<String, u32> = BTreeMap::new();
         let mut silent = 0;
-        for (machine, pool) in self.market.live() {
+        for (machine, pool) in self.cloud_model.live() {
             *in_cloud.entry(pool).or_default() += 1;
-            silent += u32::from(!powered.contains(&machine));
+            silent += u32::from(!running_agents.contains(&machine));
         }
         let mut missing: Vec<String> = pools
             .iter()

@@ -73,7 +73,7 @@ pub(super) struct Replica {
     directory: PathBuf,
     disk: MemoryDisk,
     initial: String,
-    market: CloudModel,
+    cloud_model: CloudModel,
     trace: Trace,
     state: Arc<State>,
 }
@@ -97,7 +97,7 @@ impl Replica {
         index: usize,
         count: usize,
         directory: &Path,
-        market: &CloudModel,
+        cloud_model: &CloudModel,
         trace: &Trace,
     ) -> Self {
         let mut initial = String::new();
@@ -113,7 +113,7 @@ impl Replica {
             directory: directory.join(replica_host(index)),
             disk,
             initial,
-            market: market.clone(),
+            cloud_model: cloud_model.clone(),
             trace: trace.clone(),
             state: Arc::new(State { feature_level: u32::MAX.into(), ..State::default() }),
         }
@@ -155,7 +155,7 @@ impl Replica {
             navarch_config::parse(&text, "simulation.yaml").map_err(|error| error.to_string())?;
         let clock = self.clock();
         let access = CloudClient {
-            market: self.market.clone(),
+            cloud_model: self.cloud_model.clone(),
             replica: (self.index, self.name.clone()),
             clock: clock.clone(),
         };

@@ -90,33 +90,33 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
     };
     let trace = Trace::new(options.verbose, options.trace.as_deref())
         .map_err(ChaosError::system("create the trace file"))?;
-    let chance = SharedRng::seeded(options.seed ^ 0x5eed);
-    let market = CloudModel::new(chance.clone(), trace.clone());
+    let rng = SharedRng::seeded(options.seed ^ 0x5eed);
+    let cloud_model = CloudModel::new(rng.clone(), trace.clone());
     let replicas: Vec<_> = (0..REPLICAS)
-        .map(|index| Replica::new(index, REPLICAS, folder.path(), &market, &trace))
+        .map(|index| Replica::new(index, REPLICAS, folder.path(), &cloud_model, &trace))
         .collect();
     if !plan.upgrades.is_empty() {
         replicas.iter().for_each(|replica| replica.set_feature_level(0));
     }
-    let mut sim = simulation(options.seed, &replicas, &market, &trace);
+    let mut sim = simulation(options.seed, &replicas, &cloud_model, &trace);
     let (healed, healing) = watch::channel(false);
     let verdict = Arc::new(Mutex::new(None));
     sim.client(
         CLIENTS,
-        clients(market.clone(), trace.clone(), chance, healing, Arc::clone(&verdict)),
+        clients(cloud_model.clone(), trace.clone(), rng, healing, Arc::clone(&verdict)),
     );
-    let mut stage = SimCluster::new(sim, replicas, market, trace.clone());
-    let simulated = play(&mut stage, &plan, &healed, &verdict)?;
-    let judged = verdict.lock().unwrap_or_else(PoisonError::into_inner).take();
-    let judgement = judged.ok_or_else(|| tool("the final check did not finish"))??;
-    Ok(outcome(options.seed, &trace, simulated, judgement, stage))
+    let mut cluster = SimCluster::new(sim, replicas, cloud_model, trace.clone());
+    let simulated = run_to_completion(&mut cluster, &plan, &healed, &verdict)?;
+    let results = verdict.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let results = results.ok_or_else(|| tool("the final check did not finish"))??;
+    Ok(outcome(options.seed, &trace, simulated, results, cluster))
 }
 
 /// Builds a simulation with one host per replica and one host for all nodes.
 pub(super) fn simulation<'a>(
     seed: u64,
     replicas: &[Replica],
-    market: &CloudModel,
+    cloud_model: &CloudModel,
     trace: &Trace,
 ) -> Sim<'a> {
     let mut sim = Builder::new()
@@ -138,35 +138,35 @@ pub(super) fn simulation<'a>(
             }
         });
     }
-    let (market, trace) = (market.clone(), trace.clone());
-    sim.host(NODES, move || nodes(market.clone(), trace.clone()));
+    let (cloud_model, trace) = (cloud_model.clone(), trace.clone());
+    sim.host(NODES, move || nodes(cloud_model.clone(), trace.clone()));
     sim
 }
 
 type Verdict = Arc<Mutex<Option<Result<CheckResults, ChaosError>>>>;
 
 /// Advances the simulation until the final check completes, and returns the elapsed simulated time.
-fn play(
-    stage: &mut SimCluster<'_>,
+fn run_to_completion(
+    cluster: &mut SimCluster<'_>,
     plan: &Plan,
     healed: &watch::Sender<bool>,
     verdict: &Verdict,
 ) -> Result<Duration, ChaosError> {
     let mut faults = plan.faults.iter().peekable();
-    stage.plan_upgrades(&plan.upgrades);
+    cluster.plan_upgrades(&plan.upgrades);
     loop {
-        let now = stage.sim.elapsed();
+        let now = cluster.sim.elapsed();
         while let Some(fault) = faults.next_if(|fault| fault.from <= now) {
-            stage.start_fault(fault);
+            cluster.start_fault(fault);
         }
         if now >= plan.heals && !*healed.borrow() {
-            stage.heal_all();
+            cluster.heal_all();
             healed.send_replace(true);
         }
         if verdict.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
             return Ok(now);
         }
-        stage.step().map_err(tool)?;
+        cluster.step().map_err(tool)?;
     }
 }
 
@@ -178,26 +178,26 @@ fn outcome(
     seed: u64,
     trace: &Trace,
     simulated: Duration,
-    judgement: CheckResults,
-    stage: SimCluster<'_>,
+    results: CheckResults,
+    cluster: SimCluster<'_>,
 ) -> SeedOutcome {
-    let (faults, stopped) = stage.into_findings();
-    let mut violations = judgement.violations;
+    let (faults, stopped) = cluster.into_findings();
+    let mut violations = results.violations;
     violations.extend(stopped);
     SeedOutcome {
         seed,
         trace: trace.hash(),
         simulated_ms: millis_of(simulated),
-        calls: (judgement.writes, judgement.reads),
-        machines: judgement.machines,
+        calls: (results.writes, results.reads),
+        machines: results.machines,
         faults,
-        invariants: judgement.invariants,
+        invariants: results.invariants,
         violations,
     }
 }
 
 /// Runs the host that has an agent for each running instance.
-async fn nodes(market: CloudModel, trace: Trace) -> turmoil::Result {
+async fn nodes(cloud_model: CloudModel, trace: Trace) -> turmoil::Result {
     let clock = Clock::system();
     let options = AgentOptions {
         network: Arc::new(SimulatedNetwork::new(NODES, trace)),
@@ -212,16 +212,16 @@ async fn nodes(market: CloudModel, trace: Trace) -> turmoil::Result {
         CancellationToken::new(),
     )?;
     loop {
-        market.tend(&agents);
+        cloud_model.run_due_tasks(&agents);
         clock.sleep(TEND_EVERY).await;
     }
 }
 
 /// Runs the host that generates the workload and checks the invariants.
 async fn clients(
-    market: CloudModel,
+    cloud_model: CloudModel,
     trace: Trace,
-    chance: SharedRng,
+    rng: SharedRng,
     healed: watch::Receiver<bool>,
     verdict: Verdict,
 ) -> turmoil::Result {
@@ -232,9 +232,9 @@ async fn clients(
     };
     let client = |index| Ok((replica_host(index), host.client(&[address(index)])?));
     let replicas = (0..REPLICAS).map(client).collect::<Result<_, ChaosError>>()?;
-    let judge = Judge { host: host.clone(), replicas, market, chance, trace, healed };
-    let judged = judge.run().await;
-    *verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(judged);
+    let judge = Judge { host: host.clone(), replicas, cloud_model, rng, trace, healed };
+    let results = judge.run().await;
+    *verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(results);
     Ok(())
 }
 

@@ -33,7 +33,7 @@ impl Trace {
     }
 
     /// Records a frequent event, which is never printed to stderr.
-    pub(super) fn note(&self, what: fmt::Arguments<'_>) {
+    pub(super) fn record(&self, what: fmt::Arguments<'_>) {
         self.lock().write(now(), what);
     }
 

@@ -62,7 +62,7 @@ impl ProxyPort {
             None => {}
             Some(ConnectionFault::Reset) => self.reset(caller, near, Some(far)),
             Some(ConnectionFault::HalfOpen) => {
-                self.touch(caller);
+                self.record_hit(caller);
                 drop(far);
                 let mut rules = self.rules.clone();
                 // The caller's side stays open but receives nothing until the rule is removed.
@@ -80,11 +80,14 @@ impl ProxyPort {
     /// Returns the fault that currently applies to connections from `caller`, if any.
     fn fault(&self, caller: LinkEndpoint) -> Option<ConnectionFault> {
         let rules = self.rules.borrow();
-        let roads = self.roads(&rules, caller);
-        if roads.iter().any(|road| road.reset) {
+        let link_states = self.link_states(&rules, caller);
+        if link_states.iter().any(|link_state| link_state.reset) {
             return Some(ConnectionFault::Reset);
         }
-        roads.iter().any(|road| road.half_open).then_some(ConnectionFault::HalfOpen)
+        link_states
+            .iter()
+            .any(|link_state| link_state.half_open)
+            .then_some(ConnectionFault::HalfOpen)
     }
 
     async fn next_fault(&self, caller: LinkEndpoint) -> ConnectionFault {
@@ -101,18 +104,18 @@ impl ProxyPort {
     }
 
     fn reset(&self, caller: LinkEndpoint, near: TcpStream, far: Option<TcpStream>) {
-        self.touch(caller);
+        self.record_hit(caller);
         for socket in [Some(near), far].into_iter().flatten() {
             // A zero linger time makes the kernel send RST instead of FIN.
             let _ = socket.set_zero_linger();
         }
     }
 
-    fn touch(&self, caller: LinkEndpoint) {
-        self.roads(&self.rules.borrow(), caller).iter().for_each(LinkState::touch);
+    fn record_hit(&self, caller: LinkEndpoint) {
+        self.link_states(&self.rules.borrow(), caller).iter().for_each(LinkState::record_hit);
     }
 
-    fn roads(&self, rules: &[ActiveRule], caller: LinkEndpoint) -> [LinkState; 2] {
+    fn link_states(&self, rules: &[ActiveRule], caller: LinkEndpoint) -> [LinkState; 2] {
         [LinkState::of(rules, caller, self.callee), LinkState::of(rules, self.callee, caller)]
     }
 }

@@ -70,11 +70,11 @@ impl Links {
 
     /// Activates a rule, and returns its ID and hit counter.
     pub fn add(&mut self, rule: Rule) -> (RuleId, RuleHits) {
-        let (id, touch) = (RuleId(self.next), RuleHits::default());
+        let (id, hits) = (RuleId(self.next), RuleHits::default());
         self.next += 1;
-        let active = ActiveRule { id, rule, touch: touch.clone() };
+        let active = ActiveRule { id, rule, hits: hits.clone() };
         self.rules.send_modify(|rules| rules.push(active));
-        (id, touch)
+        (id, hits)
     }
 
     /// Removes a rule.
@@ -169,11 +169,11 @@ mod tests {
         let (mut links, mut client, echo) = linked(&host).await;
         assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
         let back = between(&[LinkEndpoint::Replica(0)], &[LinkEndpoint::Clients]);
-        let (id, touch) = links.add(Rule { roads: back, effect: Effect::Stall });
+        let (id, hits) = links.add(Rule { routes: back, effect: Effect::Stall });
         let elsewhere = between(&[LinkEndpoint::Replica(1)], &[LinkEndpoint::Clients]);
-        let (_, untouched) = links.add(Rule { roads: elsewhere, effect: Effect::Stall });
+        let (_, unused_hits) = links.add(Rule { routes: elsewhere, effect: Effect::Stall });
         assert_eq!(round_trip(&host, &mut client, SHORT).await, None);
-        assert!(touch.count() > 0 && untouched.count() == 0);
+        assert!(hits.count() > 0 && unused_hits.count() == 0);
         links.remove(id);
         let mut held = [0];
         let read = host.clock.timeout(LONG, client.read_exact(&mut held)).await;
@@ -191,7 +191,7 @@ mod tests {
         let host = Host::system();
         let (mut links, mut client, echo) = linked(&host).await;
         let there = between(&[LinkEndpoint::Clients], &[LinkEndpoint::Replica(0)]);
-        links.add(Rule { roads: there, effect: Effect::Delay(SHORT) });
+        links.add(Rule { routes: there, effect: Effect::Delay(SHORT) });
         let begun = host.clock.now();
         assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
         assert!(host.clock.now().since(begun) >= SHORT);
@@ -204,18 +204,18 @@ mod tests {
         let (mut links, mut client, echo) = linked(&host).await;
         assert_eq!(round_trip(&host, &mut client, LONG).await, Some(8));
         let there = between(&[LinkEndpoint::Clients], &[LinkEndpoint::Replica(0)]);
-        let rule = Rule { roads: there, effect: Effect::HalfOpen };
-        let (id, touch) = links.add(rule.clone());
+        let rule = Rule { routes: there, effect: Effect::HalfOpen };
+        let (id, hits) = links.add(rule.clone());
         assert_eq!(round_trip(&host, &mut client, SHORT).await, None);
-        assert_eq!(touch.count(), 1);
+        assert_eq!(hits.count(), 1);
         let mut byte = [0];
         let received = host.clock.timeout(SHORT, client.read(&mut byte)).await;
         assert!(received.is_err(), "a half-open connection must deliver nothing");
         links.remove(id);
-        let (_, touch) = links.add(Rule { effect: Effect::Reset, ..rule });
+        let (_, hits) = links.add(Rule { effect: Effect::Reset, ..rule });
         let ended = host.clock.timeout(LONG, client.read(&mut byte)).await.unwrap();
         assert!(!matches!(ended, Ok(1..)), "{ended:?}");
-        drop(touch);
+        drop(hits);
         echo.abort();
     }
 }

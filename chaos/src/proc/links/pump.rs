@@ -33,7 +33,7 @@ impl Pump {
     /// target.
     pub(super) async fn run(self, source: ReadHalf<'_>, target: WriteHalf<'_>) -> io::Result<()> {
         let (send, receive) = mpsc::channel(CHUNKS);
-        futures::try_join!(self.take(source, send), self.give(receive, target)).map(drop)
+        futures::try_join!(self.take(source, send), self.forward(receive, target)).map(drop)
     }
 
     async fn take(
@@ -47,16 +47,16 @@ impl Pump {
             let Some(read) = chunk.get(..count).filter(|read| !read.is_empty()) else {
                 return Ok(());
             };
-            let road = self.road();
-            road.touch();
-            let due = self.clock.now() + road.delay;
+            let link_state = self.link_state();
+            link_state.record_hit();
+            let due = self.clock.now() + link_state.delay;
             if send.send((due, Bytes::copy_from_slice(read))).await.is_err() {
                 return Ok(());
             }
         }
     }
 
-    async fn give(
+    async fn forward(
         &self,
         mut receive: mpsc::Receiver<(Instant, Bytes)>,
         mut target: WriteHalf<'_>,
@@ -65,8 +65,8 @@ impl Pump {
             if due > self.clock.now() {
                 self.clock.sleep_until(due).await;
             }
-            let road = self.until_open().await;
-            if let Some(rate) = road.rate {
+            let link_state = self.until_open().await;
+            if let Some(rate) = link_state.rate {
                 let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
                 let micros = bytes.saturating_mul(1_000_000) / rate.max(1);
                 self.clock.sleep(Duration::from_micros(micros)).await;
@@ -81,23 +81,23 @@ impl Pump {
     async fn until_open(&self) -> LinkState {
         let mut rules = self.rules.clone();
         loop {
-            let road = LinkState::of(&rules.borrow_and_update(), self.from, self.to);
-            let flaps = road.flaps_for(self.clock.wall_ms());
-            if !road.stalled && flaps.is_zero() {
-                return road;
+            let link_state = LinkState::of(&rules.borrow_and_update(), self.from, self.to);
+            let flaps = link_state.flaps_for(self.clock.wall_ms());
+            if !link_state.stalled && flaps.is_zero() {
+                return link_state;
             }
-            road.touch();
+            link_state.record_hit();
             let changed = rules.changed();
-            if !road.stalled {
+            if !link_state.stalled {
                 // The rules are checked again after the flap period ends or a rule changes.
                 let _ = self.clock.timeout(flaps, changed).await;
             } else if changed.await.is_err() {
-                return road;
+                return link_state;
             }
         }
     }
 
-    fn road(&self) -> LinkState {
+    fn link_state(&self) -> LinkState {
         LinkState::of(&self.rules.borrow(), self.from, self.to)
     }
 }

@@ -31,7 +31,7 @@ pub enum Effect {
 #[derive(Clone, Debug)]
 pub struct Rule {
     /// The affected links, as (sender, receiver) pairs.
-    pub roads: BTreeSet<(LinkEndpoint, LinkEndpoint)>,
+    pub routes: BTreeSet<(LinkEndpoint, LinkEndpoint)>,
     /// The effect on those links.
     pub effect: Effect,
 }
@@ -60,7 +60,7 @@ impl RuleHits {
 pub(super) struct ActiveRule {
     pub(super) id: RuleId,
     pub(super) rule: Rule,
-    pub(super) touch: RuleHits,
+    pub(super) hits: RuleHits,
 }
 
 /// The combined effect of all active rules on one directed link.
@@ -72,28 +72,30 @@ pub(super) struct LinkState {
     pub(super) delay: Duration,
     pub(super) rate: Option<u64>,
     pub(super) flap: Option<Duration>,
-    touches: Vec<RuleHits>,
+    hit_counters: Vec<RuleHits>,
 }
 
 impl LinkState {
     /// Combines the `rules` that apply to the link from `from` to `to`.
     pub(super) fn of(rules: &[ActiveRule], from: LinkEndpoint, to: LinkEndpoint) -> Self {
-        let mut road = Self::default();
-        for ActiveRule { rule, touch, .. } in rules {
-            if !rule.roads.contains(&(from, to)) {
+        let mut link_state = Self::default();
+        for ActiveRule { rule, hits, .. } in rules {
+            if !rule.routes.contains(&(from, to)) {
                 continue;
             }
-            road.touches.push(touch.clone());
+            link_state.hit_counters.push(hits.clone());
             match rule.effect {
-                Effect::Stall => road.stalled = true,
-                Effect::Reset => road.reset = true,
-                Effect::HalfOpen => road.half_open = true,
-                Effect::Flap(period) => road.flap = Some(period),
-                Effect::Delay(delay) => road.delay += delay,
-                Effect::Rate(rate) => road.rate = Some(road.rate.map_or(rate, |low| low.min(rate))),
+                Effect::Stall => link_state.stalled = true,
+                Effect::Reset => link_state.reset = true,
+                Effect::HalfOpen => link_state.half_open = true,
+                Effect::Flap(period) => link_state.flap = Some(period),
+                Effect::Delay(delay) => link_state.delay += delay,
+                Effect::Rate(rate) => {
+                    link_state.rate = Some(link_state.rate.map_or(rate, |low| low.min(rate)))
+                }
             }
         }
-        road
+        link_state
     }
 
     /// Returns how long a flapping link holds data that arrives at `wall_ms`.
@@ -108,8 +110,8 @@ impl LinkState {
     }
 
     /// Counts a hit for every rule that applies to this link.
-    pub(super) fn touch(&self) {
-        self.touches.iter().for_each(RuleHits::add);
+    pub(super) fn record_hit(&self) {
+        self.hit_counters.iter().for_each(RuleHits::add);
     }
 }
 
@@ -139,8 +141,8 @@ mod tests {
         let [one, two] = [LinkEndpoint::Replica(0), LinkEndpoint::Replica(1)];
         let active = |id, effect| ActiveRule {
             id: RuleId(id),
-            rule: Rule { roads: between(&[one], &[two]), effect },
-            touch: RuleHits::default(),
+            rule: Rule { routes: between(&[one], &[two]), effect },
+            hits: RuleHits::default(),
         };
         let delay = Duration::from_millis(5);
         let rules = [
@@ -150,11 +152,11 @@ mod tests {
             active(4, Effect::Rate(7)),
             active(5, Effect::Stall),
         ];
-        let road = LinkState::of(&rules, one, two);
-        assert!(road.stalled && !road.reset && !road.half_open);
-        assert_eq!((road.delay, road.rate), (delay * 2, Some(7)));
-        road.touch();
-        assert!(rules.iter().all(|rule| rule.touch.count() == 1));
+        let link_state = LinkState::of(&rules, one, two);
+        assert!(link_state.stalled && !link_state.reset && !link_state.half_open);
+        assert_eq!((link_state.delay, link_state.rate), (delay * 2, Some(7)));
+        link_state.record_hit();
+        assert!(rules.iter().all(|rule| rule.hits.count() == 1));
         let flapping = LinkState { flap: Some(Duration::from_millis(100)), ..LinkState::default() };
         let held = [0, 99, 100, 199, 250].map(|wall_ms| flapping.flaps_for(wall_ms).as_millis());
         assert_eq!(held, [100, 1, 0, 0, 50]);

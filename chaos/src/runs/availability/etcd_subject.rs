@@ -68,7 +68,7 @@ impl Subject for EtcdSubject {
         self.group.leader_index().await
     }
 
-    fn obstacle(&self, kind: MeasuredFault) -> Option<String> {
+    fn skip_reason(&self, kind: MeasuredFault) -> Option<String> {
         match kind {
             MeasuredFault::RollingUpgrade => Some("only one build of etcd is available".to_owned()),
             MeasuredFault::Kill
@@ -97,7 +97,7 @@ impl Subject for EtcdSubject {
             links.remove(rule);
         }
         if cut {
-            let rule = Rule { roads: cut_off(index, replicas), effect: Effect::Stall };
+            let rule = Rule { routes: cut_off(index, replicas), effect: Effect::Stall };
             self.cut = Some(links.add(rule).0);
         }
         Ok(())

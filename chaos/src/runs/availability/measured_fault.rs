@@ -53,13 +53,13 @@ impl MeasuredFault {
     }
 
     /// Returns whether the fault targets each replica in turn, rather than the leader.
-    pub(super) fn rolls(self) -> bool {
+    pub(super) fn is_rolling(self) -> bool {
         matches!(self, Self::RollingRestart | Self::RollingUpgrade)
     }
 
     /// Returns whether the leader can transfer leadership gracefully before it stops.
     pub(super) fn is_graceful(self) -> bool {
-        self.rolls() || self == Self::Transfer
+        self.is_rolling() || self == Self::Transfer
     }
 }
 

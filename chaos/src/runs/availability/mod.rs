@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `options` | command-line options |
 //! | `measured_fault` | the faults and load levels |
-//! | `subject` | the interface to a system under test, implemented by `ours` and `theirs` |
+//! | `subject` | the interface to a system under test, implemented by `measure_navarch` and `measure_etcd` |
 //! | `trial` | one trial: steady state, fault, first write, recovery |
 //! | `elections` | election start and end times, parsed from the replicas' logs |
 //! | `tally` | aggregates the trials of one fault into a record |
@@ -103,45 +103,47 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn measure(&mut self, kind: MeasuredFault, load: Load) -> Result<(), ChaosError> {
-        let mut record = self.begun(&format!("{}-{}", kind.name(), load.name()), kind);
+        let mut record = self.new_record(&format!("{}-{}", kind.name(), load.name()), kind);
         let started = self.host.clock.now();
         let second = self.options.second_navarch.clone();
         if kind == MeasuredFault::RollingUpgrade && second.is_none() {
             let why = "no second build was passed with --second-navarch".to_owned();
-            return self.leave_out(record, kind, why, started);
+            return self.record_skipped(record, kind, why, started);
         }
         let program = second.as_deref().filter(|_| kind == MeasuredFault::RollingUpgrade);
         let plan = Plan { kind, load, many: self.options.clients, program, started };
-        let mut ours = Arm::new(self.host, self.ours(&record.name, kind, 0).await?, started);
-        let mut theirs = self.theirs(&record.name, kind, started).await?;
-        if let Some(why) = theirs.as_ref().and_then(|arm| arm.subject.obstacle(kind)) {
+        let mut measure_navarch =
+            Arm::new(self.host, self.measure_navarch(&record.name, kind, 0).await?, started);
+        let mut measure_etcd = self.measure_etcd(&record.name, kind, started).await?;
+        if let Some(why) = measure_etcd.as_ref().and_then(|arm| arm.subject.skip_reason(kind)) {
             record.faults.push(skipped(kind, vec![EtcdSubject::SYSTEM.to_owned()], why.clone()));
             self.skip(&format!("{} on etcd", kind.name()), why);
-            theirs = None;
+            measure_etcd = None;
         }
-        let round = if program.is_some() { ours.subject.replicas() } else { ROUND };
+        let round = if program.is_some() { measure_navarch.subject.replicas() } else { ROUND };
         let mut done = 0;
         while done < self.options.count {
             if program.is_some() && done > 0 {
                 // All replicas already run the second build, so the next upgrade needs a new group.
-                ours.subject = self.ours(&record.name, kind, done).await?;
+                measure_navarch.subject = self.measure_navarch(&record.name, kind, done).await?;
             }
             let turns = done..(done + round).min(self.options.count);
             done = turns.end;
-            ours.run_trials(plan, turns.clone()).await?;
-            if let Some(theirs) = &mut theirs {
-                theirs.run_trials(plan, turns).await?;
+            measure_navarch.run_trials(plan, turns.clone()).await?;
+            if let Some(measure_etcd) = &mut measure_etcd {
+                measure_etcd.run_trials(plan, turns).await?;
             }
             progress::print_progress(done, self.options.count, &record.name);
         }
-        let theirs = theirs.map(|arm| arm.tally);
-        let etcd = theirs.as_ref().and_then(|tally| tally.record(EtcdSubject::SYSTEM, kind, load));
-        record.load = ours.curve.points();
-        record.faults.extend(ours.tally.faults.iter().cloned());
-        record.faults.extend(theirs.into_iter().flat_map(|tally| tally.faults));
+        let measure_etcd = measure_etcd.map(|arm| arm.tally);
+        let etcd =
+            measure_etcd.as_ref().and_then(|tally| tally.record(EtcdSubject::SYSTEM, kind, load));
+        record.load = measure_navarch.curve.points();
+        record.faults.extend(measure_navarch.tally.faults.iter().cloned());
+        record.faults.extend(measure_etcd.into_iter().flat_map(|tally| tally.faults));
         record.faults.sort_by_key(|fault| fault.from_ms);
-        let navarch = ours.tally.record(NavarchSubject::SYSTEM, kind, load);
-        self.judge(&mut record, &ours.tally, navarch.as_ref());
+        let navarch = measure_navarch.tally.record(NavarchSubject::SYSTEM, kind, load);
+        self.judge(&mut record, &measure_navarch.tally, navarch.as_ref());
         record.availability.extend(navarch.into_iter().chain(etcd));
         self.end(record, started)
     }
@@ -188,7 +190,7 @@ impl Run<'_> {
         self.report.violations.extend(misses);
     }
 
-    async fn ours(
+    async fn measure_navarch(
         &self,
         name: &str,
         kind: MeasuredFault,
@@ -209,7 +211,7 @@ impl Run<'_> {
         GroupOptions { directory, ..self.group.clone() }
     }
 
-    async fn theirs(
+    async fn measure_etcd(
         &self,
         name: &str,
         kind: MeasuredFault,
@@ -222,7 +224,7 @@ impl Run<'_> {
         Ok(Some(Arm::new(self.host, subject.await?, started)))
     }
 
-    fn begun(&self, name: &str, kind: MeasuredFault) -> RunRecord {
+    fn new_record(&self, name: &str, kind: MeasuredFault) -> RunRecord {
         RunRecord {
             run: "availability".to_owned(),
             name: name.to_owned(),
@@ -232,7 +234,7 @@ impl Run<'_> {
         }
     }
 
-    fn leave_out(
+    fn record_skipped(
         &mut self,
         mut record: RunRecord,
         kind: MeasuredFault,

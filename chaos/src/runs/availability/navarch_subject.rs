@@ -98,7 +98,7 @@ impl Subject for NavarchSubject {
         self.group.leader(LIMIT).await
     }
 
-    fn obstacle(&self, _kind: MeasuredFault) -> Option<String> {
+    fn skip_reason(&self, _kind: MeasuredFault) -> Option<String> {
         None
     }
 
@@ -120,7 +120,7 @@ impl Subject for NavarchSubject {
             links.remove(rule);
         }
         if cut {
-            let rule = Rule { roads: cut_off(index, replicas), effect: Effect::Stall };
+            let rule = Rule { routes: cut_off(index, replicas), effect: Effect::Stall };
             self.cut = Some(links.add(rule).0);
         }
         Ok(())

@@ -21,7 +21,7 @@ pub(super) trait Subject {
     async fn leader(&self) -> Result<usize, ChaosError>;
 
     /// Returns the reason why this system cannot be tested with the fault, if any.
-    fn obstacle(&self, kind: MeasuredFault) -> Option<String>;
+    fn skip_reason(&self, kind: MeasuredFault) -> Option<String>;
 
     /// Kills a replica with SIGKILL.
     async fn kill(&mut self, index: usize) -> Result<(), ChaosError>;

@@ -96,7 +96,7 @@ impl<S: Subject> Arm<S> {
     ) -> Result<(), ChaosError> {
         self.host.clock.sleep(STEADY_STATE).await;
         let leader = self.subject.leader().await?;
-        let victim = if plan.kind.rolls() { turn % self.subject.replicas() } else { leader };
+        let victim = if plan.kind.is_rolling() { turn % self.subject.replicas() } else { leader };
         let mut results = stream.take();
         self.add_results(plan, &results);
         self.subject.mark();
@@ -118,7 +118,7 @@ impl<S: Subject> Arm<S> {
         results.extend(after);
         let phases = self.phases(&active, injected).await?;
         let healed = self.heal(plan, &active).await?;
-        self.note(plan, &active, injected, healed);
+        self.record_fault(plan, &active, injected, healed);
         let gap = active.first_write.or_else(|| gap_since(&results, active.at));
         if let (Injection::Injected, Some(first_write)) = (injected, gap) {
             let seen = plan.load == Load::Loaded && !plan.kind.is_graceful();
@@ -201,7 +201,7 @@ impl<S: Subject> Arm<S> {
         Ok(Some(healed))
     }
 
-    fn note(
+    fn record_fault(
         &mut self,
         plan: Plan<'_>,
         active: &ActiveFault,

@@ -79,7 +79,8 @@ pub struct Share {
     pub surplus: usize,
     /// The seconds from the end of the partition until all nodes had a recorded heartbeat.
     /// Heartbeat digests add up to five seconds.
-    pub beating_after_s: f64,
+    #[serde(rename = "beating_after_s")]
+    pub heartbeats_after_s: f64,
     /// Whether all breakers were closed at the end of the run.
     pub closed: bool,
 }
@@ -144,7 +145,7 @@ async fn one(
         past_the_breaker: after.past_the_breaker - before.past_the_breaker,
         replaced_after: after.replacements - back.replacements,
         surplus: pool.launched().await?.saturating_sub(nodes as usize),
-        beating_after_s: seconds(reconnect_time),
+        heartbeats_after_s: seconds(reconnect_time),
         closed: !pool.is_stopped().await?,
     })
 }
@@ -254,7 +255,7 @@ impl Report for CutoffReport {
                 share.replaced.to_string(),
                 share.replaced_after.to_string(),
                 share.surplus.to_string(),
-                format!("{:.1} s", share.beating_after_s),
+                format!("{:.1} s", share.heartbeats_after_s),
             ]
         };
         [head.map(str::to_owned).into()].into_iter().chain(self.shares.iter().map(row)).collect()

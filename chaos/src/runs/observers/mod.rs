@@ -53,9 +53,11 @@ pub struct ObserversReport {
     /// The number of changes to unhealthy.
     pub to_unhealthy: usize,
     /// The number of distinct changes that the webhook received.
-    pub told: usize,
+    #[serde(rename = "told")]
+    pub delivered: usize,
     /// The number of duplicate deliveries, identified by event index.
-    pub told_again: usize,
+    #[serde(rename = "told_again")]
+    pub redelivered: usize,
     /// The number of webhook calls that were deliberately rejected to force a retry.
     pub troubles: usize,
     /// The violations found.
@@ -83,7 +85,7 @@ pub async fn observers(
         let leader = group.leader(LIMIT).await?;
         group.kill(leader).await?;
         group.leader(LIMIT).await?;
-        group.bring_back(leader, LIMIT).await?;
+        group.restart_and_wait(leader, LIMIT).await?;
         progress::print_progress(failover, options.failovers, "leaders killed");
     }
     let failed = patients.stop().await;
@@ -105,8 +107,8 @@ pub async fn observers(
         failovers: options.failovers,
         changes: changes.len(),
         to_unhealthy: changes.values().filter(|change| change.to == "unhealthy").count(),
-        told: counts.len(),
-        told_again: counts.values().map(|count| count - 1).sum(),
+        delivered: counts.len(),
+        redelivered: counts.values().map(|count| count - 1).sum(),
         troubles: recipient.rejections(),
         violations,
     })
@@ -153,8 +155,8 @@ impl Report for ObserversReport {
             row("leaders killed", self.failovers),
             row("health changes", self.changes),
             row("to unhealthy", self.to_unhealthy),
-            row("delivered", self.told),
-            row("delivered again", self.told_again),
+            row("delivered", self.delivered),
+            row("delivered again", self.redelivered),
             row("webhook calls rejected", self.troubles),
         ]
     }

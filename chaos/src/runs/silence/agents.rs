@@ -140,7 +140,7 @@ impl Shared {
             let mut failed = false;
             match client.call::<Heartbeat>(heartbeat(number), &options).await {
                 Ok(answer) => {
-                    self.note(number);
+                    self.record(number);
                     let next_ms = answer.message.next_interval_ms;
                     if next_ms > 0 {
                         interval = Duration::from_millis(u64::from(next_ms));
@@ -159,7 +159,7 @@ impl Shared {
         }
     }
 
-    fn note(&self, number: usize) {
+    fn record(&self, number: usize) {
         let now = self.host.clock.now();
         self.last_ms[number].store(self.ms(now).max(1), Ordering::Relaxed);
         if let Some(count) = self.answered.get(self.tick(now)) {

@@ -125,7 +125,7 @@ pub async fn silence(
     // This delay lets the next loss check run, in case it would declare a late node lost.
     host.clock.sleep(options.interval * 3).await;
     progress::print_progress(4, STEPS, "back");
-    let rush = agents.answered(healed, ticks(options.interval * 3));
+    let peak_ratio = agents.answered(healed, ticks(options.interval * 3));
     let (lost, replacements) = count_losses(&client).await?;
     let after = group.resident_bytes(group.leader(LIMIT).await?)?;
     let mut report = SilenceReport {
@@ -139,7 +139,7 @@ pub async fn silence(
         forgotten: agents.forgotten(),
         leader_mib: (before >> 20, after >> 20),
         all_back_s: seconds(all_back),
-        peak_per_s: busiest_second(&rush),
+        peak_per_s: busiest_second(&peak_ratio),
         connections: (connections, network.opened() - connections),
         violations: Vec::new(),
     };
@@ -230,7 +230,7 @@ fn seconds(duration: Duration) -> f64 {
 }
 
 impl SilenceReport {
-    fn rush(&self) -> f64 {
+    fn peak_ratio(&self) -> f64 {
         self.peak_per_s as f64 / self.steady_per_s.max(1.0)
     }
 
@@ -260,10 +260,10 @@ impl SilenceReport {
             ),
         );
         expect(
-            self.rush() <= MAX_PEAK_RATIO,
+            self.peak_ratio() <= MAX_PEAK_RATIO,
             format!(
                 "peak heartbeat rate was {:.1} times the steady rate; the target is {MAX_PEAK_RATIO}",
-                self.rush()
+                self.peak_ratio()
             ),
         );
         problems
@@ -288,7 +288,11 @@ impl Report for SilenceReport {
             row("steady heartbeat rate", format!("{:.0}/s", self.steady_per_s)),
             row(
                 "peak second after reconnecting",
-                format!("{} heartbeats, {:.2} times the steady rate", self.peak_per_s, self.rush()),
+                format!(
+                    "{} heartbeats, {:.2} times the steady rate",
+                    self.peak_per_s,
+                    self.peak_ratio()
+                ),
             ),
         ]
     }

@@ -2,7 +2,7 @@ use futures::{StreamExt as _, stream};
 
 use super::{
     SimOptions, SimReport,
-    child::{play, processors},
+    child::{processors, run_in_child},
     seeds::{known, requested},
     shrink::shrink,
     tally::Tally,
@@ -34,7 +34,7 @@ pub async fn sim(host: &Host, options: SimOptions) -> Result<SimReport, ChaosErr
     let mut tally = Tally::default();
     let runs = seeds.iter().map(|&seed| {
         let entropy = &entropy;
-        async move { (seed, play(host, entropy, &chosen(seed)).await) }
+        async move { (seed, run_in_child(host, entropy, &chosen(seed)).await) }
     });
     let mut runs = stream::iter(runs).buffer_unordered(jobs.max(1));
     let mut done = 0;
@@ -74,7 +74,7 @@ async fn repeat(
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     let first: Vec<SeedOutcome> = tally.outcomes().take(count).cloned().collect();
     for outcome in first {
-        let again = play(host, entropy, &chosen(outcome.seed)).await?;
+        let again = run_in_child(host, entropy, &chosen(outcome.seed)).await?;
         tally.compare(&outcome, &again);
     }
     Ok(())

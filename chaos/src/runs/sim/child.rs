@@ -23,7 +23,7 @@ const STACK_BYTES: usize = 64 << 20;
 /// Environment variable that marks a child process, which prints only its outcome as JSON.
 const CHILD: &str = "NAVARCH_SIM_CHILD";
 
-/// Returns whether this process is a seeded child started by [`play`] or [`replay`].
+/// Returns whether this process is a seeded child started by [`run_in_child`] or [`replay`].
 fn is_child() -> bool {
     env::var_os(CHILD).is_some()
 }
@@ -33,7 +33,7 @@ fn is_child() -> bool {
 /// # Errors
 ///
 /// Returns the errors of [`run_seed`].
-pub fn play_here(options: &SeedOptions) -> Result<Option<SeedOutcome>, ChaosError> {
+pub fn run_in_process(options: &SeedOptions) -> Result<Option<SeedOutcome>, ChaosError> {
     if !is_child() {
         return Ok(None);
     }
@@ -51,11 +51,11 @@ pub fn play_here(options: &SeedOptions) -> Result<Option<SeedOutcome>, ChaosErro
 ///
 /// Fails if the child cannot be started or does not finish.
 pub async fn replay(host: &Host, options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
-    play(host, &Entropy::compile().await?, options).await
+    run_in_child(host, &Entropy::compile().await?, options).await
 }
 
 /// Runs one seed in a child process.
-pub(super) async fn play(
+pub(super) async fn run_in_child(
     host: &Host,
     entropy: &Entropy,
     options: &SeedOptions,

@@ -1,7 +1,7 @@
 use futures::{StreamExt as _, stream};
 use navarch_host::planted::{Bug, POSSIBLE};
 
-use super::child::{play, processors};
+use super::child::{processors, run_in_child};
 use crate::{
     error::ChaosError,
     host::Host,
@@ -32,7 +32,7 @@ pub(in crate::runs) async fn hunt(
     let runs = (0..most).map(|seed| {
         let options = SeedOptions { seed, bug: Some(bug), ..SeedOptions::default() };
         let entropy = &entropy;
-        async move { (seed, play(host, entropy, &options).await) }
+        async move { (seed, run_in_child(host, entropy, &options).await) }
     });
     let mut runs = stream::iter(runs).buffered(processors());
     while let Some((seed, outcome)) = runs.next().await {

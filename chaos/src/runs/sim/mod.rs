@@ -19,7 +19,7 @@ mod shrink;
 mod tally;
 
 pub use batch::sim;
-pub use child::{play_here, replay};
+pub use child::{replay, run_in_process};
 pub(super) use hunt::hunt;
 pub use options::SimOptions;
 pub use tally::SimReport;

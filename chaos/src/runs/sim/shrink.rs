@@ -1,4 +1,4 @@
-use super::child::play;
+use super::child::run_in_child;
 use crate::{
     error::ChaosError,
     host::Host,
@@ -20,7 +20,7 @@ pub(super) async fn shrink(
         let fewer = kept.without(number);
         let options =
             SeedOptions { seed: failed.seed, only: Some(fewer.clone()), ..SeedOptions::default() };
-        if fails(play(host, entropy, &options).await) {
+        if fails(run_in_child(host, entropy, &options).await) {
             kept = fewer;
         }
     }

@@ -26,7 +26,7 @@ pub(super) struct Churn {
     pub(super) client: Client,
     /// The fake cloud's `host:port`.
     pub(super) cloud: String,
-    pub(super) shop: ForeignMachines,
+    pub(super) foreign: ForeignMachines,
     /// The cluster ID, which tags the group's instances.
     pub(super) cluster_id: String,
     /// A fixed extra delay after each action, so that a cloud with a low launch rate can keep some
@@ -110,7 +110,7 @@ impl Churn {
             Action::FailAGpu => self.fail_a_gpu().await,
             Action::Plant => {
                 let name = format!("{PLANTED}{}", rand::rng().random::<u32>());
-                self.shop.launch(&name, &self.cluster_id).await.ok().map(drop)
+                self.foreign.launch(&name, &self.cluster_id).await.ok().map(drop)
             }
         }
     }

@@ -87,7 +87,8 @@ pub struct StepsReport {
     /// The number of changes made to pools and instances.
     pub deeds: usize,
     /// The number of instances launched.
-    pub bought: usize,
+    #[serde(rename = "bought")]
+    pub launched: usize,
     /// The number of instances that Navarch terminated.
     pub ended: usize,
     /// Milliseconds from the last fault until records, instances and targets matched.
@@ -131,7 +132,7 @@ pub async fn steps(
         host: host.clone(),
         client: client.clone(),
         cloud: run.group.cloud_address(),
-        shop: planted.shop.clone(),
+        foreign: planted.foreign.clone(),
         cluster_id: planted.cluster_id.clone(),
         // Lambda allows one launch every 12 s.
         pause: Duration::from_secs(if options.cloud == CloudApi::Lambda { 12 } else { 0 }),
@@ -144,19 +145,19 @@ pub async fn steps(
     done?;
     run.set_faults(r#"{"faults": []}"#).await?;
     let (points, random_kills, freezes) = (run.struck, run.random_kills, run.freezes);
-    let settled = settle::settle(host, &mut group, &client, &planted.theirs).await;
+    let settled = settle::settle(host, &mut group, &client, &planted.foreign_machine).await;
     let violations = settled.as_ref().map(|settled| invariants::unmet(&settled.invariants));
     if violations.as_ref().map_or(true, |violations| !violations.is_empty()) {
         eprintln!("the group's files are kept in {}", group.keep_files().display());
     }
     let violations = violations.unwrap_or_default();
-    let settle::Settled { bought, ended, settled_ms, invariants } = settled?;
+    let settle::Settled { launched, ended, settled_ms, invariants } = settled?;
     Ok(StepsReport {
         points,
         random_kills,
         freezes,
         deeds,
-        bought,
+        launched,
         ended,
         settled_ms,
         invariants,
@@ -167,11 +168,11 @@ pub async fn steps(
 /// Instances launched outside Navarch. Those with this cluster's tag must be terminated.
 struct Planted {
     /// The client for launching more such instances.
-    shop: ForeignMachines,
+    foreign: ForeignMachines,
     /// The cluster ID, which tags Navarch's instances.
     cluster_id: String,
     /// An instance with another cluster's tag, which must be left alone.
-    theirs: String,
+    foreign_machine: String,
 }
 
 struct Run<'a> {
@@ -264,7 +265,7 @@ impl Run<'_> {
         self.host.clock.sleep(Duration::from_millis(pause_ms)).await;
         let leader = self.group.leader(LIMIT).await?;
         self.group.kill(leader).await?;
-        self.group.bring_back(leader, LIMIT).await?;
+        self.group.restart_and_wait(leader, LIMIT).await?;
         self.random_kills += 1;
         progress::print_progress(self.random_kills, 0, "leaders killed at random");
         Ok(())
@@ -307,10 +308,10 @@ impl Run<'_> {
     /// Launches two instances directly at the cloud, bypassing Navarch.
     async fn plant(&self, client: &Client) -> Result<Planted, ChaosError> {
         let cluster_id = settle::cluster_id(self.host, client).await?;
-        let shop = ForeignMachines::new(self.host, &self.group.cloud_address())?;
-        shop.launch("planted-ours", &cluster_id).await?;
-        let theirs = shop.launch("planted-theirs", "somebody-else").await?;
-        Ok(Planted { shop, cluster_id, theirs })
+        let foreign = ForeignMachines::new(self.host, &self.group.cloud_address())?;
+        foreign.launch("planted-ours", &cluster_id).await?;
+        let foreign_machine = foreign.launch("planted-theirs", "another-group").await?;
+        Ok(Planted { foreign, cluster_id, foreign_machine })
     }
 }
 
@@ -373,7 +374,7 @@ impl Report for StepsReport {
                 ("leaders killed at random", self.random_kills.to_string()),
                 ("leaders paused", self.freezes.to_string()),
                 ("changes to the fleet", self.deeds.to_string()),
-                ("instances launched", format!("{}, one per launch request", self.bought)),
+                ("instances launched", format!("{}, one per launch request", self.launched)),
                 (
                     "instances terminated",
                     format!("{}, each with a reason in the event log", self.ended),

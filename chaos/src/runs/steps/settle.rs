@@ -47,7 +47,7 @@ const INVARIANTS: [&dyn Invariant; 12] = [
 
 /// The results of the final check.
 pub(super) struct Settled {
-    pub(super) bought: usize,
+    pub(super) launched: usize,
     pub(super) ended: usize,
     pub(super) settled_ms: u64,
     pub(super) invariants: Vec<InvariantRecord>,
@@ -85,8 +85,8 @@ fn is_open_reboot(command: &api::CommandInfo) -> bool {
         && command.parameters.get("name").is_some_and(|name| name == RepairAction::Reboot.name())
 }
 
-/// Waits until instances, records and targets match, then checks all invariants. `foreign_id` is the
-/// ID of the instance that Navarch does not manage.
+/// Waits until instances, records and targets match, then checks all invariants. `foreign_id` is
+/// the ID of the instance that Navarch does not manage.
 pub(super) async fn settle(
     host: &Host,
     group: &mut Group,
@@ -115,7 +115,7 @@ pub(super) async fn settle(
     let settled = host.clock.now().since(start);
     group.check_running()?;
     let ledger = cloud::ledger(host, &cloud).await.map_err(tool_error("the fake cloud"))?;
-    let bought = ledger.iter().filter(|entry| entry.effect == Effect::Created).count();
+    let launched = ledger.iter().filter(|entry| entry.effect == Effect::Created).count();
     let ended = ledger.iter().filter(|entry| cloud::is_terminated_by_navarch(entry)).count();
     let keys = ledger.iter().filter_map(|entry| entry.idempotency_key.clone());
     let evidence = Evidence {
@@ -126,7 +126,7 @@ pub(super) async fn settle(
         ..evidence
     };
     Ok(Settled {
-        bought,
+        launched,
         ended,
         settled_ms: millis_of(settled),
         invariants: invariants::judge(&INVARIANTS, &evidence),

@@ -12,7 +12,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One replica's client for the simulated cloud.
 pub(in crate::sim) struct CloudClient {
-    pub(in crate::sim) market: CloudModel,
+    pub(in crate::sim) cloud_model: CloudModel,
     /// The replica's index and name.
     pub(in crate::sim) replica: (usize, String),
     pub(in crate::sim) clock: Clock,
@@ -48,15 +48,15 @@ impl RequestFaults {
 impl CloudClient {
     /// Simulates sending a request: applies latency and the faults that occur before any effect.
     async fn send(&self, operation: Operation) -> Result<RequestFaults, ProviderError> {
-        if !self.market.reaches(self.replica.0) {
+        if !self.cloud_model.reaches(self.replica.0) {
             self.clock.sleep(REQUEST_TIMEOUT).await;
             return Err(ProviderError::Unreachable("no route to the cloud".to_owned()));
         }
-        if self.market.refuses() {
+        if self.cloud_model.refuses() {
             return Err(ProviderError::Unauthorized("401 the key has expired".to_owned()));
         }
-        self.market.note(format_args!("{} requests {operation:?}", self.replica.1));
-        let (met, takes) = self.market.draw_faults(|kind| kind.applies_to(operation));
+        self.cloud_model.record(format_args!("{} requests {operation:?}", self.replica.1));
+        let (met, takes) = self.cloud_model.draw_faults(|kind| kind.applies_to(operation));
         let met = RequestFaults { faults: met, operation };
         let slow = Duration::from_millis(met.get(FaultKind::Slow).unwrap_or(0));
         self.clock.sleep(takes + slow).await;
@@ -79,7 +79,7 @@ impl CloudClient {
         if let Some(ms) = lost {
             self.clock.sleep(Duration::from_millis(ms)).await;
         }
-        if lost.is_some() || !self.market.reaches(self.replica.0) {
+        if lost.is_some() || !self.cloud_model.reaches(self.replica.0) {
             return Err(met.unanswered("the connection was closed without an answer"));
         }
         Ok(answer)
@@ -94,15 +94,18 @@ impl CloudClient {
 impl Provider for CloudClient {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
         let met = self.send(Operation::Order).await?;
-        if met.has(FaultKind::NoCapacity) && !self.market.has_launched(&order.instance_id) {
+        if met.has(FaultKind::NoCapacity) && !self.cloud_model.has_launched(&order.instance_id) {
             return Err(ProviderError::Capacity("fault: no capacity".to_owned()));
         }
         if let Some(ms) = met.get(FaultKind::DelayedCommit) {
-            self.market.order_later(&order.instance_id, &order.request_body, ms);
+            self.cloud_model.launch_later(&order.instance_id, &order.request_body, ms);
             return Err(met.unanswered("500 internal error"));
         }
-        let machine =
-            self.market.order(self.requester(session), &order.instance_id, &order.request_body)?;
+        let machine = self.cloud_model.order(
+            self.requester(session),
+            &order.instance_id,
+            &order.request_body,
+        )?;
         self.respond(&met, machine).await
     }
 
@@ -111,13 +114,13 @@ impl Provider for CloudClient {
         if met.has(FaultKind::Spurious404) {
             return Ok(None);
         }
-        self.respond(&met, self.market.get(provider_ref)).await
+        self.respond(&met, self.cloud_model.get(provider_ref)).await
     }
 
     async fn list(&self, label: (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
         let met = self.send(Operation::List).await?;
         let ago_ms = met.get(FaultKind::StaleList).unwrap_or(0);
-        self.respond(&met, self.market.list(label, ago_ms)).await
+        self.respond(&met, self.cloud_model.list(label, ago_ms)).await
     }
 
     async fn terminate(
@@ -129,12 +132,12 @@ impl Provider for CloudClient {
         if met.has(FaultKind::Spurious404) {
             return Ok(Termination::NeverExisted);
         }
-        let ended = self.market.terminate(self.requester(session), provider_ref);
+        let ended = self.cloud_model.terminate(self.requester(session), provider_ref);
         self.respond(&met, ended).await
     }
 
     async fn instance_types(&self) -> Result<Vec<InstanceType>, ProviderError> {
         let met = self.send(Operation::Types).await?;
-        self.respond(&met, self.market.types()).await
+        self.respond(&met, self.cloud_model.types()).await
     }
 }

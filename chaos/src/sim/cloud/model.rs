@@ -41,7 +41,7 @@ pub(in crate::sim) struct CloudModel {
 
 struct Inner {
     cloud: SimulatedCloud,
-    chance: SharedRng,
+    rng: SharedRng,
     request_faults: CloudFaults,
     /// The indices of replicas that cannot reach the cloud.
     cut_off: BTreeSet<usize>,
@@ -68,13 +68,13 @@ pub(in crate::sim) fn now_ms() -> u64 {
 
 impl CloudModel {
     /// Creates a cloud without instances.
-    pub(in crate::sim) fn new(chance: SharedRng, trace: Trace) -> Self {
+    pub(in crate::sim) fn new(rng: SharedRng, trace: Trace) -> Self {
         let delay = Duration::from_millis(500);
         let options =
             CloudOptions { boot_delay: delay, shutdown_delay: delay, ..CloudOptions::default() };
         let inner = Inner {
             cloud: SimulatedCloud::new(options),
-            chance,
+            rng,
             request_faults: Vec::new(),
             cut_off: BTreeSet::new(),
             ledger: Vec::new(),
@@ -111,8 +111,8 @@ impl CloudModel {
     }
 
     /// Records an event in the trace.
-    pub(super) fn note(&self, what: fmt::Arguments<'_>) {
-        self.trace.note(what);
+    pub(super) fn record(&self, what: fmt::Arguments<'_>) {
+        self.trace.record(what);
     }
 
     pub(super) fn reaches(&self, replica: usize) -> bool {
@@ -126,12 +126,11 @@ impl CloudModel {
         applies: impl Fn(FaultKind) -> bool,
     ) -> (Vec<(FaultKind, u64)>, Duration) {
         let inner = self.lock();
-        let takes =
-            Duration::from_millis(5) + Duration::from_millis(95).mul_f64(inner.chance.share());
+        let takes = Duration::from_millis(5) + Duration::from_millis(95).mul_f64(inner.rng.share());
         let drawn = inner
             .request_faults
             .iter()
-            .filter(|(kind, share, _)| applies(*kind) && inner.chance.share() < *share);
+            .filter(|(kind, share, _)| applies(*kind) && inner.rng.share() < *share);
         (drawn.map(|(kind, _, ms)| (*kind, *ms)).collect(), takes)
     }
 
@@ -169,7 +168,7 @@ impl CloudModel {
     }
 
     /// Schedules a launch request to take effect after `after_ms`.
-    pub(super) fn order_later(&self, key: &str, body: &Bytes, after_ms: u64) {
+    pub(super) fn launch_later(&self, key: &str, body: &Bytes, after_ms: u64) {
         self.lock().delayed.insert(key.to_owned(), (now_ms() + after_ms, body.clone()));
     }
 
@@ -216,7 +215,7 @@ impl CloudModel {
     /// a while. Sometimes it vanishes, which Navarch accepts only after a minute.
     pub(in crate::sim) fn reclaim(&self, id: &str) {
         let mut inner = self.lock();
-        let ended = match inner.chance.share() < VANISHING {
+        let ended = match inner.rng.share() < VANISHING {
             true => inner.cloud.vanish(id, now_ms()),
             false => inner.cloud.terminate(id, now_ms()),
         };
@@ -228,7 +227,7 @@ impl CloudModel {
 
     /// Reclaims `count` instances that have running agents.
     pub(in crate::sim) fn reclaim_some(&self, count: usize) {
-        self.powered().iter().take(count).for_each(|id| self.reclaim(id));
+        self.running_agents().iter().take(count).for_each(|id| self.reclaim(id));
     }
 
     /// Stops an instance's agent abruptly, and returns whether it was running.
@@ -250,7 +249,7 @@ impl CloudModel {
     }
 
     /// Boots the agents and applies the delayed launches that are due. Must be called frequently.
-    pub(in crate::sim) fn tend(&self, booter: &dyn AgentLauncher) {
+    pub(in crate::sim) fn run_due_tasks(&self, booter: &dyn AgentLauncher) {
         let now_ms = now_ms();
         let mut inner = self.lock();
         for key in due(&inner.delayed, |(at, _)| *at <= now_ms) {
@@ -284,7 +283,7 @@ impl CloudModel {
     }
 
     /// Returns the IDs of instances whose agent is running.
-    pub(in crate::sim) fn powered(&self) -> Vec<String> {
+    pub(in crate::sim) fn running_agents(&self) -> Vec<String> {
         self.lock().agents.keys().cloned().collect()
     }
 

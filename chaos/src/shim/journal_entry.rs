@@ -8,7 +8,7 @@ const HEAD: usize = 4 + 4 + 4 * 8 + 4 + 4;
 
 /// One file operation that the shim recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Note {
+pub struct JournalEntry {
     /// The inode of the file, or of the parent directory for directory entry changes.
     pub inode: u64,
     /// The recorded operation.
@@ -79,7 +79,7 @@ pub enum Operation {
     },
 }
 
-impl Note {
+impl JournalEntry {
     /// Parses the first record in `bytes` and returns it with the remaining bytes. Returns `None`
     /// if there is no complete record.
     pub(super) fn take(bytes: &[u8]) -> Option<(Self, &[u8])> {
