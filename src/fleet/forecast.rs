@@ -13,7 +13,7 @@ impl FleetState {
     /// lost.
     pub fn forecast(&self) -> EndAdoptionResponse {
         let pools = self.spec.iter().flat_map(|spec| &spec.pools);
-        let given_back = self.instances.iter().filter(|instance| match instance.state {
+        let to_terminate = self.instances.iter().filter(|instance| match instance.state {
             InstanceState::Terminating => true,
             InstanceState::Failed => instance.may_have_machine(),
             InstanceState::Running => instance.is_being_replaced(),
@@ -23,7 +23,7 @@ impl FleetState {
         });
         EndAdoptionResponse {
             pools: pools.map(|spec| self.pool_forecast(&spec.name, spec.max_nodes)).collect(),
-            terminations: given_back.map(|one| line(one)).collect(),
+            terminations: to_terminate.map(|one| line(one)).collect(),
             unregistered: self
                 .instances
                 .in_state(InstanceState::PendingRegistration)

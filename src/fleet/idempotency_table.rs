@@ -54,7 +54,7 @@ impl IdempotencyTable {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&RequestId, &StoredOutcome)> {
-        self.by_id.iter().map(|(id, remembered)| (id, &**remembered))
+        self.by_id.iter().map(|(id, stored)| (id, &**stored))
     }
 
     /// Returns the expiry time of the oldest outcome.
@@ -76,11 +76,11 @@ impl IdempotencyTable {
         self.by_id.len() >= MAX_REQUESTS || self.bytes >= MAX_REQUEST_BYTES
     }
 
-    pub(crate) fn insert(&mut self, id: RequestId, remembered: StoredOutcome) {
+    pub(crate) fn insert(&mut self, id: RequestId, stored: StoredOutcome) {
         self.remove(&id);
-        self.bytes = self.bytes.saturating_add(weight(&id, &remembered));
-        self.by_time.insert((remembered.at, id.clone()));
-        self.by_id.insert(id, Arc::new(remembered));
+        self.bytes = self.bytes.saturating_add(weight(&id, &stored));
+        self.by_time.insert((stored.at, id.clone()));
+        self.by_id.insert(id, Arc::new(stored));
     }
 
     /// Removes up to `limit` expired outcomes, oldest first, and returns how many were removed.
@@ -100,9 +100,9 @@ impl IdempotencyTable {
     }
 
     fn remove(&mut self, id: &RequestId) {
-        if let Some(remembered) = self.by_id.remove(id) {
-            self.bytes = self.bytes.saturating_sub(weight(id, &remembered));
-            self.by_time.remove(&(remembered.at, id.clone()));
+        if let Some(stored) = self.by_id.remove(id) {
+            self.bytes = self.bytes.saturating_sub(weight(id, &stored));
+            self.by_time.remove(&(stored.at, id.clone()));
         }
     }
 
@@ -110,8 +110,8 @@ impl IdempotencyTable {
     #[cfg(test)]
     pub(crate) fn is_consistent(&self) -> bool {
         let mut rebuilt = Self::default();
-        for (id, remembered) in self.iter() {
-            rebuilt.insert(id.clone(), remembered.clone());
+        for (id, stored) in self.iter() {
+            rebuilt.insert(id.clone(), stored.clone());
         }
         rebuilt.by_time == self.by_time && rebuilt.bytes == self.bytes
     }
@@ -134,7 +134,7 @@ impl StoredOutcome {
 }
 
 /// Estimates an outcome's memory use in bytes. The estimate is the same on every replica.
-fn weight(id: &RequestId, remembered: &StoredOutcome) -> usize {
+fn weight(id: &RequestId, stored: &StoredOutcome) -> usize {
     const FIXED: usize = 256;
-    FIXED + id.request_id.len() + id.principal.len() + remembered.outcome.len()
+    FIXED + id.request_id.len() + id.principal.len() + stored.outcome.len()
 }

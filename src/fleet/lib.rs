@@ -71,7 +71,7 @@ pub use ids::{
     Revision, SessionId,
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "the old names stay available")]
 pub use model::{Administrative, GivenUpGpu};
 pub use model::{
     Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride,

@@ -22,8 +22,8 @@ pub struct Applied {
 pub enum ApplyFault {
     /// The payload is not a proposal envelope.
     #[error(
-        "log entry {index} is not a proposal envelope: {message}; the log is damaged or foreign, \
-         rejoin this replica with an empty data directory"
+        "log entry {index} is not a proposal envelope: {message}; the log is corrupt or was \
+         written by another application, so rejoin this replica with an empty data directory"
     )]
     Undecodable {
         /// The entry's log index.
@@ -33,8 +33,8 @@ pub enum ApplyFault {
     },
     /// The envelope format comes from a newer build.
     #[error(
-        "log entry {index} has envelope format {format}; this build knows {known}, upgrade this \
-         replica"
+        "log entry {index} has envelope format {format}, but this build supports format {known}; \
+         upgrade this replica"
     )]
     UnknownFormat {
         /// The entry's log index.
@@ -45,9 +45,7 @@ pub enum ApplyFault {
         known: u32,
     },
     /// The proposal kind is missing or comes from a newer build.
-    #[error(
-        "log entry {index} holds no kind of proposal that this build knows; upgrade this replica"
-    )]
+    #[error("log entry {index} contains an unknown kind of proposal; upgrade this replica")]
     UnknownProposal {
         /// The entry's log index.
         index: u64,
@@ -55,6 +53,10 @@ pub enum ApplyFault {
 }
 
 /// The rejection of a proposal, with an optional event for the event log.
+///
+/// If the proposal has a request id, its rejection is stored in the replicated state, so released
+/// messages must not change. The exceptions are stale rejections and the checks that precede
+/// `proposal::apply`, which are never stored.
 #[derive(Debug)]
 pub(crate) struct Refusal {
     pub(crate) rejection: Rejection,

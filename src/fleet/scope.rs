@@ -194,14 +194,14 @@ fn is_refusal(kind: FailureKind) -> bool {
 /// Returns a shared breaker with its counts, reasons and actor redacted. Its state and times are
 /// kept.
 fn redacted(breaker: &Breaker) -> Breaker {
-    let reason: Arc<str> = Arc::from("too many nodes are in trouble, some of them of other pools");
+    let reason: Arc<str> = Arc::from("too many nodes are failing, including nodes of other pools");
     let opening = breaker.opening.as_ref().map(|opening| BreakerTrip {
         reason: Arc::clone(&reason),
         counts: BreakerCounts::default(),
         ..opening.clone()
     });
     let forced = breaker.forced.as_ref().map(|forced| BreakerOverride {
-        reason: Arc::from("decided for more than your pools"),
+        reason: Arc::from("this override also applies to other pools"),
         actor: Arc::from("an operator"),
         ..forced.clone()
     });

@@ -169,7 +169,8 @@ pub fn spares_summary(info: &SparesInfo) -> String {
         .map(|cents| format!("${}.{:02}", cents / 100, cents % 100));
     let covered = Duration::from_secs(info.covered_gpu_seconds).as_secs_f64() / 3_600.0;
     format!(
-        "{ready} of {wanted} ready for {an_hour} an hour, {idle} so far; {activations} stepped in and covered {covered:.1} GPU-hours"
+        "{ready} of {wanted} ready at {an_hour} per hour, {idle} so far; {activations} activated, \
+         covering {covered:.1} GPU-hours"
     )
 }
 

@@ -195,11 +195,11 @@ impl FleetState {
         let (id, payload_hash) = self.checked_request(&key)?;
         match self.requests.lookup(&id, &payload_hash, self.log_time) {
             Lookup::New => {}
-            Lookup::Answered(remembered) => return Ok(decode_outcome(remembered)),
+            Lookup::Answered(stored) => return Ok(decode_outcome(stored)),
             Lookup::Mismatch => {
                 return Err(Refusal::request_mismatch(format!(
-                    "request id {:?} was used for another {} call in the last 5 minutes; give \
-                     each call an id of its own",
+                    "request id {:?} was used for another {} call in the last 5 minutes; use a \
+                     unique id for each call",
                     id.request_id, id.method
                 )));
             }
@@ -207,8 +207,8 @@ impl FleetState {
         self.requests.drop_expired(self.log_time, EXPIRED_PER_INSERT);
         if self.requests.is_full() {
             return Err(Refusal::exhausted(format!(
-                "{} outcomes of the last 5 minutes are remembered, which is the limit; try again \
-                 in a minute",
+                "the limit of {} stored request outcomes in 5 minutes is reached; try again in a \
+                 minute",
                 self.requests.len()
             )));
         }
@@ -226,8 +226,8 @@ impl FleetState {
     fn check_deadline(&self, not_after_ms: u64) -> Result<(), Refusal> {
         match LogTime::optional(not_after_ms) {
             Some(not_after) if self.log_time > not_after => Err(Refusal::expired(format!(
-                "the call was to take effect by {not_after}, and it is {}; nothing was done, \
-                     call again",
+                "the call's deadline was {not_after}, and the time is now {}; nothing was \
+                 changed, so it is safe to retry",
                 self.log_time
             ))),
             Some(_) | None => Ok(()),
@@ -239,7 +239,7 @@ impl FleetState {
             return Ok(());
         }
         Err(Refusal::fenced(format!(
-            "session {session} is over; the open one is {}, of replica {:?}",
+            "leader session {session} has ended; the current session is {}, on replica {:?}",
             self.session.id, self.session.replica
         )))
     }
@@ -251,7 +251,7 @@ impl FleetState {
             return Ok(());
         }
         Err(Refusal::revoked(format!(
-            "token nvr_{id} was revoked or has expired; nothing was done"
+            "token nvr_{id} was revoked or has expired; nothing was changed"
         )))
     }
 
@@ -264,11 +264,11 @@ impl FleetState {
             crate::ids::check_text(word, text).map_err(Refusal::from)?;
         }
         if key.request_id.is_empty() {
-            return Err(Refusal::invalid("request id is empty; give one or no key at all"));
+            return Err(Refusal::invalid("request id is empty; set it or omit the request key"));
         }
         let payload_hash = <[u8; 32]>::try_from(&*key.payload_hash).map_err(|_| {
             Refusal::invalid(format!(
-                "payload hash of the request is {} bytes long; BLAKE3 gives 32",
+                "the request's payload hash is {} bytes long; a BLAKE3 hash has 32",
                 key.payload_hash.len()
             ))
         })?;
@@ -331,7 +331,7 @@ fn is_final(refusal: &Refusal) -> bool {
     refusal.rejection.code() != navarch_proto::fleet::RejectionCode::Stale
 }
 
-fn decode_outcome(remembered: &StoredOutcome) -> Outcome {
+fn decode_outcome(stored: &StoredOutcome) -> Outcome {
     // Decoding cannot fail: this crate encoded the bytes, and snapshot loading validates them.
-    Outcome::decode(&*remembered.outcome).unwrap_or_default()
+    Outcome::decode(&*stored.outcome).unwrap_or_default()
 }

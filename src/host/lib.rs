@@ -38,7 +38,9 @@ pub use fake_clock::FakeClock;
 pub use guard::{PluginCallError, guarded, panic_message};
 pub use instant::Instant;
 pub use network::{Acceptor, ByteStream, Detached, Network, ServerSocket, Stream, SystemNetwork};
-pub use program::{ProgramEnd, run_program, run_program_on};
+#[allow(deprecated, reason = "the old name stays available")]
+pub use program::run_program_on;
+pub use program::{ProgramEnd, run_program, run_program_with_input};
 pub use shared_rng::SharedRng;
 pub use spawner::{Spawner, SystemSpawner, TaskHandle};
 pub use unvectored::Unvectored;

@@ -32,7 +32,7 @@ pub async fn run_program(
     limit: Duration,
     max_output: usize,
 ) -> io::Result<Result<ProgramEnd, Elapsed>> {
-    run_program_on(clock, command, &[], (limit, max_output)).await
+    run_program_with_input(clock, command, &[], limit, max_output).await
 }
 
 /// Like `run_program`, but also writes `input` to standard input, which must be piped.
@@ -40,11 +40,12 @@ pub async fn run_program(
 /// # Errors
 ///
 /// See [`run_program`].
-pub async fn run_program_on(
+pub async fn run_program_with_input(
     clock: &Clock,
     mut command: Command,
     input: &[u8],
-    (limit, max_output): (Duration, usize),
+    limit: Duration,
+    max_output: usize,
 ) -> io::Result<Result<ProgramEnd, Elapsed>> {
     let child = command.process_group(0).kill_on_drop(true).spawn()?;
     let _group = Group::of(&child);
@@ -52,6 +53,21 @@ pub async fn run_program_on(
         .timeout(limit, follow(child, input, max_output))
         .await
         .map_or_else(|elapsed| Ok(Err(elapsed)), |ended| ended.map(Ok))
+}
+
+/// The old form of [`run_program_with_input`].
+///
+/// # Errors
+///
+/// See [`run_program`].
+#[deprecated(since = "0.3.0", note = "use `run_program_with_input`")]
+pub async fn run_program_on(
+    clock: &Clock,
+    command: Command,
+    input: &[u8],
+    (limit, max_output): (Duration, usize),
+) -> io::Result<Result<ProgramEnd, Elapsed>> {
+    run_program_with_input(clock, command, input, limit, max_output).await
 }
 
 /// Kills a subprocess's process group on drop.

@@ -164,7 +164,7 @@ mod tests {
 
     async fn runs_tasks_until_dropped(own: Arc<dyn Spawner>) {
         let (sender, received) = oneshot::channel();
-        own.spawn("tells", async move {
+        own.spawn("reports", async move {
             let name = thread::current().name().map(str::to_owned);
             let _ = sender.send(name);
         });

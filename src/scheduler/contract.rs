@@ -21,7 +21,7 @@ pub trait Scheduler: Send + Sync {
     ///
     /// Returns an error if any part cannot be read, because a partial result would show busy nodes
     /// as idle.
-    async fn look(&self) -> Result<Snapshot, SchedulerError>;
+    async fn snapshot(&self) -> Result<Snapshot, SchedulerError>;
 
     /// Cordons a node with a human-readable reason. If another party already cordoned it, the call
     /// succeeds and keeps that party's reason.
@@ -59,7 +59,7 @@ pub trait Scheduler: Send + Sync {
     /// # Errors
     ///
     /// Returns an error if the scheduler may not have received the report.
-    async fn tell_health(&self, _node: &str, _why: &str) -> Result<(), SchedulerError> {
+    async fn report_health(&self, _node: &str, _why: &str) -> Result<(), SchedulerError> {
         Ok(())
     }
 }

@@ -119,7 +119,7 @@ async fn spare_covers_for_host_repair_across_leader_failover() {
         let machines = running(&client, "a").await;
         let broken = machines.iter().find(|one| active.contains(&one.provider_ref)).unwrap();
         kill(&turn.host, &group, broken, "stays").await;
-        wait("cost", "1 stepped in").await;
+        wait("cost", "1 activated").await;
         let leader = group.leader(LIMIT).await.unwrap();
         group.kill(leader).await.unwrap();
         wait(&format!("explain node {}", broken.provider_ref), "reserved as a spare").await;

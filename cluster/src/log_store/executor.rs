@@ -54,7 +54,7 @@ impl Executor {
             for command in commands.iter() {
                 executor.write(command)?;
             }
-            executor.note_committed(commands);
+            executor.record_committed(commands);
             let begun = executor.host.clock.now();
             if !planted::is(Bug::SkipSync) {
                 executor.storage.sync()?;
@@ -116,12 +116,12 @@ impl Executor {
 
     /// Passes the commit index to the storage, unless a truncation is queued after `commands`. The
     /// commit index could then refer to replacement entries that are not written yet.
-    fn note_committed(&mut self, commands: &[Command]) {
+    fn record_committed(&mut self, commands: &[Command]) {
         let view = self.shared.view();
         if view.pending_truncations == truncations(commands) {
             let committed = view.state.committed;
             drop(view);
-            self.storage.note_committed(committed);
+            self.storage.record_committed(committed);
         }
     }
 

@@ -126,7 +126,7 @@ impl LogStorage for MemoryLog {
         Ok(())
     }
 
-    fn note_committed(&mut self, committed: Option<LogId>) {
+    fn record_committed(&mut self, committed: Option<LogId>) {
         if self.state.reaches(committed) {
             self.state.committed = committed;
         }

@@ -224,7 +224,7 @@ impl LogStorage for SledLog {
         self.write_checkpoint()
     }
 
-    fn note_committed(&mut self, committed: Option<LogId>) {
+    fn record_committed(&mut self, committed: Option<LogId>) {
         if self.checkpoint.state.reaches(committed) && committed != self.checkpoint.state.committed
         {
             self.checkpoint.state.committed = committed;

@@ -37,7 +37,7 @@ fn reopened_log_matches_synced_state() {
     log.save_vote(vote(3)).unwrap();
     log.append(&entries(3, 25..33, 3_000)).unwrap();
     log.purge(log_id(2, 7)).unwrap();
-    log.note_committed(Some(log_id(2, 20)));
+    log.record_committed(Some(log_id(2, 20)));
     log.sync().unwrap();
     let state = log.state();
     assert_eq!(state.last, Some(log_id(3, 32)));
@@ -62,9 +62,9 @@ fn commit_index_beyond_end_of_log_is_ignored() {
     let directory = tempfile::tempdir().unwrap();
     let mut log = open(directory.path(), small_sled());
     log.append(&entries(5, 0..10, 10)).unwrap();
-    log.note_committed(Some(log_id(5, 7)));
+    log.record_committed(Some(log_id(5, 7)));
     for beyond in [log_id(3, 12), log_id(5, 12), log_id(6, 8)] {
-        log.note_committed(Some(beyond));
+        log.record_committed(Some(beyond));
         assert_eq!(log.state().committed, Some(log_id(5, 7)), "{beyond}");
     }
     log.sync().unwrap();

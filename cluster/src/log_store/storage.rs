@@ -29,7 +29,7 @@ pub(crate) trait LogStorage: Send {
     fn save_vote(&mut self, vote: Vote) -> Result<(), StoreError>;
 
     /// Records the commit index, which is persisted with the next write.
-    fn note_committed(&mut self, committed: Option<LogId>);
+    fn record_committed(&mut self, committed: Option<LogId>);
 
     /// Makes all earlier writes durable.
     fn sync(&mut self) -> Result<(), StoreError>;

@@ -164,8 +164,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 return Ok(futures::stream::once(future::ready(Ok(Ok(Some(known))))).boxed());
             }
             let client = self.client(self.lane)?;
-            let peer = (self.peer.clone(), self.context.clock.clone());
-            let opened = append_stream::open(client, self.envelope(), peer, first, input);
+            let (peer, clock) = (self.peer.clone(), self.context.clock.clone());
+            let opened = append_stream::open(client, self.envelope(), peer, clock, first, input);
             match self.context.clock.timeout(self.context.config.timings.peer_call, opened).await {
                 Ok(results) => results,
                 Err(_) => {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, run_program_on};
+use navarch_host::{Clock, run_program_with_input};
 use navarch_store::backup::find_program;
 use tokio::{fs, process::Command};
 
@@ -169,9 +169,14 @@ impl Remote for Ssh {
             return Session::none(format!("there is no program `{PROGRAM}` in the replica's PATH"));
         };
         let command = self.command(&program, target);
-        let ran =
-            run_program_on(&self.clock, command, script.as_bytes(), (limit, MAX_OUTPUT_BYTES))
-                .await;
+        let ran = run_program_with_input(
+            &self.clock,
+            command,
+            script.as_bytes(),
+            limit,
+            MAX_OUTPUT_BYTES,
+        )
+        .await;
         match ran {
             Ok(Ok(ended)) => {
                 let errors = String::from_utf8_lossy(&ended.errors);

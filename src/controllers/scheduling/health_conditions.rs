@@ -42,7 +42,7 @@ impl HealthConditions {
         changed.sort_by_key(|(id, _, why)| (why.is_empty(), !self.0.contains_key(*id)));
         changed.truncate(NODES_PER_PASS);
         let calls: Vec<_> =
-            changed.iter().map(|(_, name, why)| scheduler.tell_health(name, why)).collect();
+            changed.iter().map(|(_, name, why)| scheduler.report_health(name, why)).collect();
         let answers = join_all(calls).await;
         for ((id, name, why), answer) in changed.into_iter().zip(answers) {
             match answer {

@@ -165,7 +165,7 @@ impl Pass {
         let scheduler = self.scheduler.as_ref();
         let scheduler = scheduler.map_err(|error| format!("{}: {error}", self.spec.r#type))?;
         let name = scheduler.name();
-        let polled = scheduler.look().await.map(|snapshot| (name, snapshot));
+        let polled = scheduler.snapshot().await.map(|snapshot| (name, snapshot));
         polled.map_err(|error| format!("{name}: {error}"))
     }
 

@@ -93,7 +93,7 @@ impl Scheduler for ScriptedScheduler {
         "Slurm"
     }
 
-    async fn look(&self) -> Result<Snapshot, SchedulerError> {
+    async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let script = self.script();
         if script.is_silent { Err(silent()) } else { Ok(script.snapshot.clone()) }
     }

@@ -81,7 +81,7 @@ pub(super) fn from_record(
     texts: &mut SharedTexts,
 ) -> Result<Node, RecordError> {
     let inventory = inventory::unpack(&record.inventory)
-        .map_err(|error| RecordError::Other(format!("inventory does not decode: {error}")))?;
+        .map_err(|error| RecordError::Other(format!("cannot decode the inventory: {error}")))?;
     Ok(Node {
         id: NodeId::new(&record.node_id)?,
         number: NodeNumber(record.number),
@@ -135,7 +135,10 @@ fn secret(record: &NodeRecord, hash: &[u8]) -> Result<Option<Arc<[u8; 32]>>, Rec
     }
     let hash = <[u8; 32]>::try_from(hash);
     hash.map(|hash| Some(Arc::new(hash))).map_err(|_| {
-        RecordError::Other(format!("the secret's hash of node {} is not 32 bytes", record.node_id))
+        RecordError::Other(format!(
+            "the secret hash of node {} is not 32 bytes long",
+            record.node_id
+        ))
     })
 }
 

@@ -9,7 +9,7 @@ pub enum SnapshotError {
     #[error("the snapshot cannot be read: {0}")]
     Read(#[from] io::Error),
     /// The snapshot is truncated.
-    #[error("the snapshot ends after {items} items, before its trailer; take another")]
+    #[error("the snapshot is truncated after {items} items; take a new snapshot")]
     CutOff {
         /// The number of items read.
         items: u64,
@@ -25,7 +25,7 @@ pub enum SnapshotError {
         limit: usize,
     },
     /// An item cannot be decoded.
-    #[error("item {item} of the snapshot does not decode: {message}")]
+    #[error("cannot decode item {item} of the snapshot: {message}")]
     Undecodable {
         /// The item's zero-based position.
         item: u64,
@@ -33,7 +33,10 @@ pub enum SnapshotError {
         message: String,
     },
     /// The snapshot format comes from a newer build.
-    #[error("the snapshot has format {format}; this build knows {known}, upgrade this replica")]
+    #[error(
+        "the snapshot has format {format}, but this build supports format {known}; upgrade this \
+         replica"
+    )]
     UnknownFormat {
         /// The snapshot's format.
         format: u32,
@@ -41,7 +44,7 @@ pub enum SnapshotError {
         known: u32,
     },
     /// An item is out of sequence.
-    #[error("item {item} of the snapshot is out of place: {message}")]
+    #[error("item {item} of the snapshot is out of order: {message}")]
     Misplaced {
         /// The item's zero-based position.
         item: u64,
@@ -63,7 +66,7 @@ pub enum SnapshotError {
 pub(super) enum RecordError {
     #[error(transparent)]
     Id(#[from] IdError),
-    #[error("{field} is {value}, which this build does not know")]
+    #[error("{field} has the unknown value {value}")]
     UnknownValue { field: &'static str, value: i32 },
     #[error("{0}")]
     Other(String),

@@ -40,22 +40,22 @@ impl FleetState {
         let mut items = ItemReader { reader, buffer: Vec::new(), items: 0 };
         let (mut state, next_event_index) = match items.next()? {
             Item::Header(header) => (with_header(&header)?, header.next_event_index),
-            _ => return Err(items.misplaced("the first one must be the header")),
+            _ => return Err(items.misplaced("the first item must be the header")),
         };
         let mut rank = 1;
         loop {
             let item = items.next()?;
             let kind = rank_of(&item);
             if kind < rank {
-                return Err(items.misplaced("its kind comes earlier"));
+                return Err(items.misplaced("items of this kind must come earlier"));
             }
             rank = kind;
             if let Item::Trailer(trailer) = &item {
                 if trailer.items != items.position() {
-                    return Err(items.misplaced("the trailer counts another number of items"));
+                    return Err(items.misplaced("the number of items does not match the trailer"));
                 }
                 if state.journal.next_index() != next_event_index {
-                    return Err(items.misplaced("the header counts another number of events"));
+                    return Err(items.misplaced("the number of events does not match the header"));
                 }
                 return Ok(state);
             }
@@ -66,7 +66,7 @@ impl FleetState {
     fn restore(&mut self, item: Item) -> Result<(), RecordError> {
         match item {
             Item::Header(_) | Item::Trailer(_) => {
-                return Err(RecordError::Other("a second header or trailer".to_owned()));
+                return Err(RecordError::Other("duplicate header or trailer".to_owned()));
             }
             Item::Spec(spec) => {
                 if let Some(settings) = &spec.settings {
@@ -145,7 +145,7 @@ impl FleetState {
         if node.number.0 >= next {
             // The number would later be reused, and one node's heartbeats would count for two.
             return Err(RecordError::Other(format!(
-                "node {} has number {}, and the header says that {next} is the next",
+                "node {} has number {}, but the next node number in the header is {next}",
                 node.id, node.number
             )));
         }
@@ -160,9 +160,7 @@ impl FleetState {
     ) -> Result<(), RecordError> {
         let (node, history) = health::from_history(record)?;
         if self.nodes.get(node.as_str()).is_none() {
-            return Err(RecordError::Other(format!(
-                "the history of node {node}, which is unknown"
-            )));
+            return Err(RecordError::Other(format!("the history belongs to unknown node {node}")));
         }
         check_unique(&node, self.histories.get(node.as_str()).is_none())?;
         self.histories.put(node, history);
@@ -191,11 +189,11 @@ impl FleetState {
 
     fn restore_request(&mut self, record: RequestRecord) -> Result<(), RecordError> {
         let key =
-            record.key.ok_or_else(|| RecordError::Other("a request without its key".to_owned()))?;
+            record.key.ok_or_else(|| RecordError::Other("the request has no key".to_owned()))?;
         let payload_hash = <[u8; 32]>::try_from(&*key.payload_hash)
-            .map_err(|_| RecordError::Other("a payload hash that is not 32 bytes".to_owned()))?;
+            .map_err(|_| RecordError::Other("the payload hash is not 32 bytes long".to_owned()))?;
         Outcome::decode(&*record.outcome)
-            .map_err(|error| RecordError::Other(format!("outcome does not decode: {error}")))?;
+            .map_err(|error| RecordError::Other(format!("cannot decode the outcome: {error}")))?;
         let id = RequestId {
             request_id: Arc::from(key.request_id),
             method: self.texts.share(&key.method),
@@ -211,7 +209,7 @@ impl FleetState {
     fn restore_event(&mut self, event: FleetEvent) -> Result<(), RecordError> {
         if event.index > MAX_COUNT {
             let index = event.index;
-            return Err(RecordError::Other(format!("event {index}, which no fleet comes to")));
+            return Err(RecordError::Other(format!("event index {index} is out of range")));
         }
         let is_first = self.journal.last().is_none();
         let end = self.journal.next_index();
@@ -232,7 +230,7 @@ impl FleetState {
     fn restore_audited(&mut self, event: FleetEvent) -> Result<(), RecordError> {
         let index = event.index;
         if self.audit.last_index().is_some_and(|last| last >= index) || index > MAX_COUNT {
-            return Err(RecordError::Other(format!("the audited event {index} is not in order")));
+            return Err(RecordError::Other(format!("audit event {index} is out of order")));
         }
         self.audit.add(&Arc::new(event));
         Ok(())
@@ -245,20 +243,20 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
     }
     if !(LOWEST_LEVEL..=HIGHEST_LEVEL).contains(&header.level) {
         let message = format!(
-            "the group is at level {}, and this build knows {LOWEST_LEVEL} to {HIGHEST_LEVEL}; start a build of a \
-             release that knows it",
+            "the group is at feature level {}, but this build supports levels {LOWEST_LEVEL} to \
+             {HIGHEST_LEVEL}; run a release that supports it",
             header.level
         );
         return Err(SnapshotError::Invalid { item: 0, message });
     }
     for (word, count) in [
-        ("the revision of its configuration", header.spec_revision),
-        ("the revision of its policy", header.policy_revision),
-        ("its next event", header.next_event_index),
-        ("its displaced events", header.events_displaced),
+        ("the configuration revision", header.spec_revision),
+        ("the policy revision", header.policy_revision),
+        ("the next event index", header.next_event_index),
+        ("the number of displaced events", header.events_displaced),
     ] {
         if count > MAX_COUNT {
-            let message = format!("{word} is {count}, which no fleet comes to");
+            let message = format!("{word} is {count}, which is out of range");
             return Err(SnapshotError::Invalid { item: 0, message });
         }
     }
@@ -294,7 +292,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
 
 /// Returns a duplicate-record error unless `is_absent` is true.
 fn check_unique(id: &impl std::fmt::Display, is_absent: bool) -> Result<(), RecordError> {
-    if is_absent { Ok(()) } else { Err(RecordError::Other(format!("{id} comes twice"))) }
+    if is_absent { Ok(()) } else { Err(RecordError::Other(format!("{id} occurs twice"))) }
 }
 
 /// Returns the position of an item's kind in the snapshot's sort order.
@@ -353,7 +351,7 @@ impl ItemReader<'_> {
         self.items += 1;
         item.ok_or_else(|| SnapshotError::Undecodable {
             item: self.position(),
-            message: "its kind is not known to this build; upgrade this replica".to_owned(),
+            message: "its kind is unknown to this build; upgrade this replica".to_owned(),
         })
     }
 

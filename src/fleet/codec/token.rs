@@ -36,7 +36,7 @@ pub(super) fn from_record(
 ) -> Result<Token, RecordError> {
     let hash = |bytes: &[u8]| {
         <[u8; 32]>::try_from(bytes).map_err(|_| {
-            RecordError::Other(format!("the hash of token {:?} is not 32 bytes", record.name))
+            RecordError::Other(format!("the hash of token {:?} is not 32 bytes long", record.name))
         })
     };
     let old = match record.old_secret_hash.is_empty() {

@@ -14,7 +14,7 @@
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
-    reason = "a program for ourselves may fail by panicking"
+    reason = "a development tool may fail by panicking"
 )]
 
 #[path = "../fleet_test/breaker_steps.rs"]
@@ -55,8 +55,8 @@ use prost::Message as _;
 use prost_types::FileDescriptorSet;
 
 use crate::harness::{
-    Fleet, apply_spec, node_request, open_session, order, pool_spec, provider_spec, purchase,
-    register, spec, verdict,
+    Fleet, apply_spec, launch_request, launch_result, node_request, open_session, pool_spec,
+    provider_spec, register, spec, verdict,
 };
 
 /// The number of entries to record.
@@ -67,7 +67,7 @@ const HASHED: u64 = 100;
 const REFUSALS: usize = 12;
 
 fn main() {
-    let folder = PathBuf::from(env::args_os().nth(1).expect("give the folder to write to"));
+    let folder = PathBuf::from(env::args_os().nth(1).expect("usage: record_log FOLDER"));
     let mut log = Log::new();
     let (mut runner, steps) = (TestRunner::deterministic(), steps::step());
     let mut refusals = 0;
@@ -185,7 +185,7 @@ fn beginning() -> Vec<Kind> {
         open_session(),
         apply_spec(with_old),
         Kind::RequestInstance(order),
-        purchase("i", "m"),
+        launch_result("i", "m"),
         register(node, ""),
         Kind::RecordVerdict(verdict("m", HealthStatus::Unknown, HealthStatus::Unhealthy)),
         Kind::ApplyFleetSpec(without),
@@ -208,7 +208,11 @@ fn spares() -> Vec<Kind> {
     for (instance, node) in [("s0", "m0"), ("s1", "m1")] {
         // The default test GPUs are already quarantined at this point.
         let request = RegisterNodeRequest { gpus: Vec::new(), ..node_request(node, &[]) };
-        kinds.extend([order(instance, "a"), purchase(instance, node), register(request, "")]);
+        kinds.extend([
+            launch_request(instance, "a"),
+            launch_result(instance, node),
+            register(request, ""),
+        ]);
     }
     kinds.extend([
         scale(1),

@@ -22,8 +22,8 @@ use navarch_proto::fleet::{
 };
 
 use crate::harness::{
-    Fleet, apply_spec, node_request, open_session, order, pool_spec, provider_spec, purchase,
-    register,
+    Fleet, apply_spec, launch_request, launch_result, node_request, open_session, pool_spec,
+    provider_spec, register,
 };
 
 const DAY_MS: u64 = 86_400_000;
@@ -62,8 +62,8 @@ fn main() {
 
 fn launch(fleet: &mut Fleet, number: u64) {
     let (instance, machine) = (format!("i-{number}"), format!("machine-{number}"));
-    fleet.accept(order(&instance, "a"));
-    fleet.accept(purchase(&instance, &machine));
+    fleet.accept(launch_request(&instance, "a"));
+    fleet.accept(launch_result(&instance, &machine));
     let mut request = node_request(&machine, &[(INSTANCE_LABEL, &instance)]);
     for (index, gpu) in request.gpus.iter_mut().enumerate() {
         gpu.uuid = format!("GPU-{number:08}-0000-0000-0000-{index:012}");

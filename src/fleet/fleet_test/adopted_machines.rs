@@ -11,7 +11,8 @@ use navarch_proto::{
 
 use super::{
     harness::{
-        Fleet, apply_spec, order, pool_spec, provider_spec, purchase, register_plain, verdict,
+        Fleet, apply_spec, launch_request, launch_result, pool_spec, provider_spec, register_plain,
+        verdict,
     },
     instances::{fail, fail_for_node, running, state_of},
 };
@@ -126,8 +127,8 @@ fn pool_without_room_refuses_adoption() {
 #[test]
 fn machine_with_a_record_under_any_provider_is_refused() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 2, 1);
-    fleet.accept(order("booting", "a"));
-    fleet.accept(purchase("booting", "m9"));
+    fleet.accept(launch_request("booting", "a"));
+    fleet.accept(launch_result("booting", "m9"));
     for provider in ["cloud", "twin"] {
         for (id, part) in [("m0", "already instance i0"), ("m9", "already instance booting")] {
             let proposal = AdoptMachine { provider: provider.to_owned(), ..machine(id) };
@@ -190,8 +191,8 @@ fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
     for (level, expected) in [(1, NodeStatus::Cordoned), (2, NodeStatus::Active)] {
         let mut fleet = fleet_of(level, with_preflight(), 4, 0);
         for id in ["early", "late"] {
-            fleet.accept(order(id, "a"));
-            fleet.accept(purchase(id, &format!("booting-{id}")));
+            fleet.accept(launch_request(id, "a"));
+            fleet.accept(launch_result(id, &format!("booting-{id}")));
         }
         let machine_tag = "cluster-1".to_owned();
         fleet.accept(Kind::BeginAdoption(BeginAdoption { machine_tag, ..Default::default() }));
@@ -211,8 +212,8 @@ fn machines_from_before_a_restore_get_no_preflight_from_level_2() {
 #[test]
 fn registration_timeout_of_a_booted_machine_restarts_when_adopt_mode_ends() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 0);
-    fleet.accept(order("i1", "a"));
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_result("i1", "m1"));
     fleet.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
     let machine_tag = "cluster-1".to_owned();
     fleet.accept(Kind::BeginAdoption(BeginAdoption { machine_tag, ..Default::default() }));

@@ -9,7 +9,7 @@ use navarch_proto::fleet::{
 };
 
 use super::{
-    harness::{Fleet, node_request, order, purchase, register, register_plain},
+    harness::{Fleet, launch_request, launch_result, node_request, register, register_plain},
     instances::{fail_for_node, running},
 };
 use crate::{FleetState, InstanceState};
@@ -58,11 +58,11 @@ fn state_of(fleet: &Fleet, id: &str) -> InstanceState {
 fn restored() -> Fleet {
     let mut fleet = Fleet::configured();
     for id in ["i1", "i2", "i3"] {
-        fleet.accept(order(id, "a"));
+        fleet.accept(launch_request(id, "a"));
     }
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_result("i1", "m1"));
     fleet.accept(register_plain("m1"));
-    fleet.accept(purchase("i3", "m3"));
+    fleet.accept(launch_result("i3", "m3"));
     fleet.accept(terminate("i3"));
     fleet.accept(begin());
     fleet
@@ -86,8 +86,8 @@ fn mutating_proposals(node_revision: u64) -> BTreeMap<&'static str, Kind> {
     };
     let target = SetPoolTarget { pool: "a".to_owned(), target: 2, ..SetPoolTarget::default() };
     BTreeMap::from([
-        ("order", order("i9", "b")),
-        ("purchase", purchase("i2", "m2")),
+        ("order", launch_request("i9", "b")),
+        ("purchase", launch_result("i2", "m2")),
         ("fail", Kind::FailInstance(fail)),
         ("terminate", terminate("i1")),
         ("gone", Kind::RecordTermination(gone)),
@@ -182,7 +182,7 @@ fn adoption_that_conflicts_with_records_is_rejected() {
         (
             "an unknown provider",
             Kind::AdoptMachine(AdoptMachine {
-                provider: "nobody".to_owned(),
+                provider: "unknown".to_owned(),
                 ..machine("i9", "a", "m9")
             }),
             RejectionCode::Precondition,

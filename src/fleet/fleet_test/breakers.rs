@@ -6,7 +6,10 @@ use navarch_proto::fleet::{
 };
 
 use super::{
-    harness::{Fleet, accepted, node_request, open_session, order, purchase, register, rejection},
+    harness::{
+        Fleet, accepted, launch_request, launch_result, node_request, open_session, register,
+        rejection,
+    },
     nodes::{declare_lost, fleet_with_node},
 };
 use crate::{
@@ -47,8 +50,8 @@ fn force(scope: BreakerScope, name: &str, force: BreakerForce, duration_ms: u64)
 /// Returns a fleet with node `m1` on instance `i1` of pool `a`, in zone `cloud/eu/eu-1`.
 fn fleet_with_machine() -> Fleet {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_result("i1", "m1"));
     fleet.accept(register(node_request("m1", &[]), ""));
     fleet
 }
@@ -76,7 +79,7 @@ fn an_open_breaker_stops_losses_and_replacements_in_apply() {
     ] {
         let mut fleet = fleet_with_machine();
         let loss = loss(&fleet);
-        let replacement = match order("i2", "a") {
+        let replacement = match launch_request("i2", "a") {
             Kind::RequestInstance(order) => RequestInstance { replaces: "i1".to_owned(), ..order },
             other => panic!("{other:?}"),
         };
@@ -91,7 +94,7 @@ fn an_open_breaker_stops_losses_and_replacements_in_apply() {
             assert_eq!(fleet.reject(fail(kind)), RejectionCode::Precondition, "{name} {kind:?}");
         }
         // A launch that is not a replacement is still accepted.
-        fleet.accept(order("i3", "a"));
+        fleet.accept(launch_request("i3", "a"));
         let close = record(&fleet, scope, name, false);
         fleet.accept(Kind::RecordBreaker(close));
         fleet.accept(Kind::DeclareLost(loss));

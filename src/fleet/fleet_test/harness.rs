@@ -184,7 +184,7 @@ pub(crate) fn register_plain(id: &str) -> Kind {
     register(node_request(id, &[]), "")
 }
 
-pub(crate) fn order(id: &str, pool: &str) -> Kind {
+pub(crate) fn launch_request(id: &str, pool: &str) -> Kind {
     Kind::RequestInstance(RequestInstance {
         instance_id: id.to_owned(),
         pool: pool.to_owned(),
@@ -196,7 +196,7 @@ pub(crate) fn order(id: &str, pool: &str) -> Kind {
     })
 }
 
-pub(crate) fn purchase(id: &str, provider_ref: &str) -> Kind {
+pub(crate) fn launch_result(id: &str, provider_ref: &str) -> Kind {
     Kind::RecordPurchase(RecordPurchase {
         created_ms: 0,
         instance_id: id.to_owned(),

@@ -8,7 +8,9 @@ use navarch_proto::{
     },
 };
 
-use super::harness::{Fleet, node_request, order, purchase, register, register_plain, verdict};
+use super::harness::{
+    Fleet, launch_request, launch_result, node_request, register, register_plain, verdict,
+};
 use crate::InstanceState;
 
 pub(super) fn fail(id: &str, kind: FailureKind) -> Kind {
@@ -23,8 +25,8 @@ pub(super) fn fail(id: &str, kind: FailureKind) -> Kind {
 
 /// Launches an instance in pool `a` and registers its agent.
 pub(super) fn running(fleet: &mut Fleet, id: &str, machine: &str) {
-    fleet.accept(order(id, "a"));
-    fleet.accept(purchase(id, machine));
+    fleet.accept(launch_request(id, "a"));
+    fleet.accept(launch_result(id, machine));
     fleet.accept(register_plain(machine));
 }
 
@@ -69,9 +71,9 @@ fn instance_lifecycle_updates_pool_size_and_occupancy() {
         let counts = fleet.state.pool_counts("a");
         (state_of(fleet, "i1"), counts.size(), counts.occupancy())
     };
-    fleet.accept(order("i1", "a"));
+    fleet.accept(launch_request("i1", "a"));
     assert_eq!(summary(&fleet), (InstanceState::Provisioning, 1, 1));
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_result("i1", "m1"));
     assert_eq!(summary(&fleet), (InstanceState::PendingRegistration, 1, 1));
     fleet.advance(5);
     fleet.accept(register(node_request("m1", &[("pool", "b")]), ""));
@@ -95,19 +97,19 @@ fn instance_lifecycle_updates_pool_size_and_occupancy() {
 #[test]
 fn node_registered_before_the_launch_response_joins_its_instance() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
+    fleet.accept(launch_request("i1", "a"));
     fleet.accept(register_plain("m1"));
     assert_eq!(instance_of(&fleet, "m1"), None);
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_result("i1", "m1"));
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i1"));
     assert_eq!(state_of(&fleet, "i1"), InstanceState::Running);
     // A node with the instance label joins immediately, and the instance runs once the launch
     // confirms it.
-    fleet.accept(order("i2", "a"));
+    fleet.accept(launch_request("i2", "a"));
     fleet.accept(register(node_request("m2", &[("navarch.instance", "i2")]), ""));
     assert_eq!(instance_of(&fleet, "m2").as_deref(), Some("i2"));
     assert_eq!(state_of(&fleet, "i2"), InstanceState::Provisioning);
-    fleet.accept(purchase("i2", "m2"));
+    fleet.accept(launch_result("i2", "m2"));
     assert_eq!(state_of(&fleet, "i2"), InstanceState::Running);
     fleet.check_indexes();
 }
@@ -115,12 +117,12 @@ fn node_registered_before_the_launch_response_joins_its_instance() {
 #[test]
 fn launch_response_unlinks_a_node_with_a_wrong_instance_label() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
+    fleet.accept(launch_request("i1", "a"));
     let labels = [("navarch.instance", "i1"), ("pool", "b")];
     fleet.accept(register(node_request("stranger", &labels), ""));
     fleet.accept(register_plain("m1"));
     let before = fleet.state.last_event_index();
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_result("i1", "m1"));
     assert_eq!(instance_of(&fleet, "stranger"), None);
     assert_eq!(fleet.state.node("stranger").unwrap().pool.as_ref().unwrap().as_str(), "b");
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i1"));
@@ -137,16 +139,16 @@ fn launch_response_unlinks_a_node_with_a_wrong_instance_label() {
 #[test]
 fn second_node_or_node_of_another_provider_does_not_join_instance() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
+    fleet.accept(launch_request("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));
     fleet.accept(register(node_request("m2", &[("navarch.instance", "i1")]), ""));
     assert_eq!(instance_of(&fleet, "m2"), None);
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_result("i1", "m1"));
     let mut other_cloud = node_request("m3", &[]);
     other_cloud.provider = "other".to_owned();
-    fleet.accept(order("i3", "a"));
+    fleet.accept(launch_request("i3", "a"));
     fleet.accept(register(other_cloud, ""));
-    fleet.accept(purchase("i3", "m3"));
+    fleet.accept(launch_result("i3", "m3"));
     assert_eq!(instance_of(&fleet, "m3"), None);
     assert_eq!(state_of(&fleet, "i3"), InstanceState::PendingRegistration);
 }
@@ -154,14 +156,14 @@ fn second_node_or_node_of_another_provider_does_not_join_instance() {
 #[test]
 fn instance_label_can_change_the_join_only_until_launch_is_recorded() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
-    fleet.accept(order("i2", "b"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_request("i2", "b"));
     let named = |id: &str| register(node_request("m1", &[("navarch.instance", id)]), "");
     fleet.accept(named("i1"));
     fleet.accept(named("i2"));
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i2"));
     assert_eq!(fleet.state.instance("i1").unwrap().node_id, None);
-    fleet.accept(purchase("i2", "m1"));
+    fleet.accept(launch_result("i2", "m1"));
     fleet.accept(named("i1"));
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i2"));
     fleet.accept(register_plain("m1"));
@@ -174,8 +176,8 @@ fn instance_label_can_change_the_join_only_until_launch_is_recorded() {
 fn registration_on_terminating_or_failed_instance_is_rejected() {
     let mut fleet = Fleet::configured();
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
-        fleet.accept(order(id, "a"));
-        fleet.accept(purchase(id, machine));
+        fleet.accept(launch_request(id, "a"));
+        fleet.accept(launch_result(id, machine));
     }
     fleet.accept(register_plain("m1"));
     fleet.accept(terminate("i1"));
@@ -195,14 +197,14 @@ fn registration_on_terminating_or_failed_instance_is_rejected() {
 #[test]
 fn instance_and_machine_map_one_to_one() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
-    fleet.accept(purchase("i1", "m1"));
-    let repeated = fleet.apply(purchase("i1", "m1"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_result("i1", "m1"));
+    let repeated = fleet.apply(launch_result("i1", "m1"));
     assert!(repeated.events.is_empty(), "a repeated response emits no event");
     let before = fleet.state.last_event_index();
-    assert_eq!(fleet.reject(purchase("i1", "m2")), RejectionCode::Precondition);
-    fleet.accept(order("i2", "a"));
-    assert_eq!(fleet.reject(purchase("i2", "m1")), RejectionCode::Precondition);
+    assert_eq!(fleet.reject(launch_result("i1", "m2")), RejectionCode::Precondition);
+    fleet.accept(launch_request("i2", "a"));
+    assert_eq!(fleet.reject(launch_result("i2", "m1")), RejectionCode::Precondition);
     assert_eq!(
         fleet.kinds_since(before),
         ["instance-transition-refused", "instance-requested", "instance-transition-refused"]
@@ -210,7 +212,7 @@ fn instance_and_machine_map_one_to_one() {
     // A provider reference may be reused after its machine is terminated.
     fleet.accept(terminate("i1"));
     fleet.accept(gone("i1"));
-    fleet.accept(purchase("i2", "m1"));
+    fleet.accept(launch_result("i2", "m1"));
     assert_eq!(fleet.state.instance_by_ref("cloud", "m1").unwrap().id.as_str(), "i2");
     let price = RecordPurchase { price_per_hour: f64::NAN, ..RecordPurchase::default() };
     let price =
@@ -221,8 +223,8 @@ fn instance_and_machine_map_one_to_one() {
 #[test]
 fn invalid_launch_requests_are_rejected() {
     let mut fleet = Fleet::configured();
-    let Kind::RequestInstance(good) = order("i1", "a") else { unreachable!() };
-    fleet.accept(order("b1", "b"));
+    let Kind::RequestInstance(good) = launch_request("i1", "a") else { unreachable!() };
+    fleet.accept(launch_request("b1", "b"));
     let text = str::to_owned;
     let mut refused = |change: &dyn Fn(&mut RequestInstance)| {
         let mut bad = good.clone();

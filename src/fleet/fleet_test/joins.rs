@@ -8,7 +8,9 @@ use navarch_proto::{
     },
 };
 
-use super::harness::{Fleet, accepted, node_request, order, purchase, register, rejection};
+use super::harness::{
+    Fleet, accepted, launch_request, launch_result, node_request, register, rejection,
+};
 use crate::FleetState;
 
 fn fleet(uses: u32) -> Fleet {
@@ -122,8 +124,8 @@ fn renewal_keeps_the_two_newest_node_secrets_valid() {
 fn join_token_cannot_register_an_instance_of_another_pool() {
     let mut fleet = fleet(0);
     for pool in ["a", "b"] {
-        fleet.accept(order(&format!("i-{pool}"), pool));
-        fleet.accept(purchase(&format!("i-{pool}"), &format!("rack-a-{pool}")));
+        fleet.accept(launch_request(&format!("i-{pool}"), pool));
+        fleet.accept(launch_result(&format!("i-{pool}"), &format!("rack-a-{pool}")));
     }
     assert_eq!(join(&mut fleet, request("rack-a-b", 7)), Err(RejectionCode::Precondition));
     assert_eq!(join(&mut fleet, request("rack-a-a", 7)), Ok(()));

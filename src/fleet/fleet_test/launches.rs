@@ -6,7 +6,9 @@ use navarch_proto::{
 };
 
 use super::{
-    harness::{Fleet, apply_spec, order, pool_spec, purchase, register_plain, spec, verdict},
+    harness::{
+        Fleet, apply_spec, launch_request, launch_result, pool_spec, register_plain, spec, verdict,
+    },
     instances::{fail, gone, terminate},
 };
 use crate::{LaunchFailures, LogTime, limits::LONGEST_LAUNCH_BACKOFF};
@@ -41,8 +43,8 @@ fn failures(fleet: &Fleet) -> Option<&LaunchFailures> {
 
 /// Launches machine `m-<id>` and fails it because its agent never registers.
 fn dead(fleet: &mut Fleet, id: &str) {
-    fleet.accept(order(id, "a"));
-    fleet.accept(purchase(id, &format!("m-{id}")));
+    fleet.accept(launch_request(id, "a"));
+    fleet.accept(launch_result(id, &format!("m-{id}")));
     fleet.advance(1_000);
     fleet.accept(fail(id, FailureKind::Stale));
 }
@@ -52,8 +54,8 @@ fn launch_backoff_doubles_with_each_failed_attempt() {
     let mut fleet = fleet();
     scale(&mut fleet, 20);
     for id in ["i1", "i2"] {
-        fleet.accept(order(id, "a"));
-        fleet.accept(purchase(id, id));
+        fleet.accept(launch_request(id, "a"));
+        fleet.accept(launch_result(id, id));
     }
     fleet.advance(600_000);
     fleet.accept(fail("i1", FailureKind::Stale));
@@ -65,13 +67,17 @@ fn launch_backoff_doubles_with_each_failed_attempt() {
     for number in 3..12 {
         let until_ms = failures(&fleet).unwrap().until.as_ms();
         if until_ms > fleet.now_ms {
-            assert_eq!(fleet.reject(order("early", "a")), RejectionCode::Precondition);
+            assert_eq!(fleet.reject(launch_request("early", "a")), RejectionCode::Precondition);
             fleet.now_ms = until_ms;
         }
         let id = format!("i{number}");
-        fleet.accept(order(&id, "a"));
-        assert_eq!(fleet.reject(order("beside", "a")), RejectionCode::Precondition, "one is tried");
-        fleet.accept(purchase(&id, &id));
+        fleet.accept(launch_request(&id, "a"));
+        assert_eq!(
+            fleet.reject(launch_request("beside", "a")),
+            RejectionCode::Precondition,
+            "one is tried"
+        );
+        fleet.accept(launch_result(&id, &id));
         fleet.advance(600_000);
         fleet.accept(fail(&id, FailureKind::Stale));
         let pause = failures(&fleet).unwrap().until.as_ms() - fleet.now_ms;
@@ -94,8 +100,8 @@ fn instance_that_stays_ready_clears_launch_backoff() {
         fleet.state.served_since("a", failures, now).map(|one| one.id.to_string())
     };
     fleet.advance(1_000);
-    fleet.accept(order("i2", "a"));
-    fleet.accept(purchase("i2", "m2"));
+    fleet.accept(launch_request("i2", "a"));
+    fleet.accept(launch_result("i2", "m2"));
     fleet.accept(register_plain("m2"));
     assert_eq!(serving(&fleet), None, "min_ready_time has not elapsed");
     fleet.advance(MIN_READY_MS);
@@ -103,7 +109,7 @@ fn instance_that_stays_ready_clears_launch_backoff() {
     fleet.accept(retry("i2"));
     assert_eq!(failures(&fleet), None);
     for id in ["i3", "i4"] {
-        fleet.accept(order(id, "a"));
+        fleet.accept(launch_request(id, "a"));
     }
 }
 
@@ -113,8 +119,8 @@ fn early_unhealthy_verdict_is_a_launch_failure_unless_peers_are_healthy() {
         let mut fleet = fleet();
         scale(&mut fleet, 5);
         for id in ["i1", "i2"].into_iter().take(1 + usize::from(beside)) {
-            fleet.accept(order(id, "a"));
-            fleet.accept(purchase(id, id));
+            fleet.accept(launch_request(id, "a"));
+            fleet.accept(launch_result(id, id));
             fleet.accept(register_plain(id));
         }
         for _ in 0..2 {
@@ -137,8 +143,8 @@ fn launch_failures_are_keyed_by_the_requested_location() {
     dead(&mut fleet, "i1");
     let place = &failures(&fleet).unwrap().place;
     assert_eq!((&*place.region, &*place.zone), ("eu", ""), "the provider chose zone eu-1");
-    fleet.accept(order("i2", "a"));
-    assert_eq!(fleet.reject(order("i3", "a")), RejectionCode::Precondition);
+    fleet.accept(launch_request("i2", "a"));
+    assert_eq!(fleet.reject(launch_request("i3", "a")), RejectionCode::Precondition);
 }
 
 #[test]
@@ -149,7 +155,7 @@ fn changed_launch_configuration_or_retry_clears_launch_backoff() {
     changed.pools[0].max_nodes = 40;
     fleet.accept(apply_spec(changed.clone()));
     assert!(failures(&fleet).is_some());
-    changed.pools[0].labels.insert("image".to_owned(), "mended".to_owned());
+    changed.pools[0].labels.insert("image".to_owned(), "fixed".to_owned());
     fleet.accept(apply_spec(changed));
     assert_eq!(failures(&fleet), None);
     dead(&mut fleet, "i2");
@@ -173,8 +179,8 @@ fn relaunches_are_limited_per_hour_but_growth_is_not() {
     assert_eq!(left(&fleet), 24, "12 for growth and 12 relaunches");
     let serve = |fleet: &mut Fleet, number: u32| {
         let id = format!("i{number}");
-        fleet.accept(order(&id, "a"));
-        fleet.accept(purchase(&id, &id));
+        fleet.accept(launch_request(&id, "a"));
+        fleet.accept(launch_result(&id, &id));
         fleet.accept(register_plain(&id));
         id
     };
@@ -188,7 +194,7 @@ fn relaunches_are_limited_per_hour_but_growth_is_not() {
     }
     fleet.accept(fail(&ids.remove(0), FailureKind::Vanished));
     assert_eq!(left(&fleet), 0);
-    assert_eq!(fleet.reject(order("more", "a")), RejectionCode::Exhausted);
+    assert_eq!(fleet.reject(launch_request("more", "a")), RejectionCode::Exhausted);
     scale(&mut fleet, 13);
     assert_eq!(
         left(&fleet),
@@ -196,7 +202,7 @@ fn relaunches_are_limited_per_hour_but_growth_is_not() {
         "one for growth, and one because the relaunch limit follows the target"
     );
     // A launch request that yields no machine does not count against the limit.
-    fleet.accept(order("refused", "a"));
+    fleet.accept(launch_request("refused", "a"));
     fleet.accept(fail("refused", FailureKind::LaunchTimeout));
     assert_eq!(left(&fleet), 2);
     fleet.advance(3_600_000);
@@ -208,8 +214,8 @@ fn scale_down_restores_the_growth_allowance() {
     let mut fleet = fleet();
     scale(&mut fleet, 2);
     for id in ["i1", "i2"] {
-        fleet.accept(order(id, "a"));
-        fleet.accept(purchase(id, id));
+        fleet.accept(launch_request(id, "a"));
+        fleet.accept(launch_result(id, id));
     }
     assert_eq!(fleet.state.pool("a").unwrap().grown_to, 2);
     scale(&mut fleet, 1);

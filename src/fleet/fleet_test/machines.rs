@@ -7,8 +7,8 @@ use navarch_proto::{
 
 use super::{
     harness::{
-        Fleet, apply_spec, node_request, order, pool_spec, purchase, register, register_plain,
-        spec, verdict,
+        Fleet, apply_spec, launch_request, launch_result, node_request, pool_spec, register,
+        register_plain, spec, verdict,
     },
     instances::{fail, fail_for_node, gone, instance_of, state_of, terminate},
 };
@@ -37,8 +37,8 @@ fn node_joins_by_machine_id_despite_provider_mismatch_from_level_1() {
     for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
         for launched_first in [true, false] {
             let mut fleet = fleet(level);
-            fleet.accept(order("i1", "a"));
-            let mut steps = [purchase("i1", "m1"), register_at("m1", "gcp", 8)];
+            fleet.accept(launch_request("i1", "a"));
+            let mut steps = [launch_result("i1", "m1"), register_at("m1", "gcp", 8)];
             if !launched_first {
                 steps.reverse();
             }
@@ -52,15 +52,15 @@ fn node_joins_by_machine_id_despite_provider_mismatch_from_level_1() {
 #[test]
 fn reused_machine_id_registers_as_a_new_node() {
     let mut fleet = fleet(1);
-    fleet.accept(order("i1", "a"));
-    fleet.accept(purchase("i1", "rack-1"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_result("i1", "rack-1"));
     fleet.accept(register_at("rack-1", "cloud", 8));
     fleet.accept(terminate("i1"));
     fleet.accept(gone("i1"));
     assert_eq!(fleet.status("rack-1"), NodeStatus::Terminated);
     fleet.reject(register_at("rack-1", "cloud", 8));
-    fleet.accept(order("i2", "a"));
-    fleet.accept(purchase("i2", "rack-1"));
+    fleet.accept(launch_request("i2", "a"));
+    fleet.accept(launch_result("i2", "rack-1"));
     fleet.accept(register_at("rack-1", "cloud", 8));
     assert_eq!(fleet.status("rack-1"), NodeStatus::Active);
     assert_eq!(instance_of(&fleet, "rack-1").as_deref(), Some("i2"));
@@ -72,7 +72,7 @@ fn reused_machine_id_registers_as_a_new_node() {
 fn machine_with_fewer_gpus_than_expected_is_unhealthy() {
     for (found, unhealthy) in [(8, false), (7, true), (0, false)] {
         let mut fleet = fleet(1);
-        fleet.accept(order("i1", "a"));
+        fleet.accept(launch_request("i1", "a"));
         fleet.accept(Kind::RecordPurchase(RecordPurchase {
             instance_id: "i1".to_owned(),
             provider_ref: "m1".to_owned(),
@@ -97,8 +97,8 @@ fn failed_driver_quarantines_no_gpus_from_level_2() {
         if level > 1 {
             fleet.accept(Kind::SetLevel(SetLevel { level }));
         }
-        fleet.accept(order("i1", "a"));
-        fleet.accept(purchase("i1", "m1"));
+        fleet.accept(launch_request("i1", "a"));
+        fleet.accept(launch_result("i1", "m1"));
         fleet.accept(register_plain("m1"));
         let unhealthy = verdict("m1", HealthStatus::Unhealthy, HealthStatus::Unknown);
         fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: rule.to_owned(), ..unhealthy }));
@@ -113,14 +113,14 @@ fn gpu_uuid_shared_by_several_nodes_is_not_quarantined_from_level_1() {
     for (level, expected) in [(0, InstanceState::Failed), (1, InstanceState::Running)] {
         let mut fleet = fleet(level);
         for id in ["i1", "i2", "i3"] {
-            fleet.accept(order(id, "a"));
+            fleet.accept(launch_request(id, "a"));
         }
         for id in ["i1", "i2"] {
-            fleet.accept(purchase(id, id));
+            fleet.accept(launch_result(id, id));
             fleet.accept(register_plain(id));
         }
         fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
-        fleet.accept(purchase("i3", "i3"));
+        fleet.accept(launch_result("i3", "i3"));
         fleet.accept(register_plain("i3"));
         assert_eq!(state_of(&fleet, "i3"), expected, "level {level}");
     }
@@ -140,8 +140,8 @@ fn node_reporting_another_nodes_gpu_cannot_quarantine_it() {
         fleet.accept(register_at(&format!("n{number}"), "cloud", 0));
     }
     for (id, node) in [("i1", "z-victim"), ("i2", "a-liar")] {
-        fleet.accept(order(id, "a"));
-        fleet.accept(purchase(id, node));
+        fleet.accept(launch_request(id, "a"));
+        fleet.accept(launch_result(id, node));
         fleet.accept(named(node));
     }
     report_gpu_fault(&mut fleet, "a-liar");

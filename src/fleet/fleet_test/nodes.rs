@@ -165,8 +165,8 @@ fn unchanged_health_report_emits_no_event() {
 #[test]
 fn node_with_an_instance_cannot_be_forgotten() {
     let mut fleet = Fleet::configured();
-    fleet.accept(super::harness::order("i1", "a"));
-    fleet.accept(super::harness::purchase("i1", "m1"));
+    fleet.accept(super::harness::launch_request("i1", "a"));
+    fleet.accept(super::harness::launch_result("i1", "m1"));
     fleet.accept(register_plain("m1"));
     let forget = |id: &str| Kind::ForgetNode(ForgetNode { node_id: id.to_owned() });
     assert_eq!(fleet.reject(forget("m1")), RejectionCode::Precondition);

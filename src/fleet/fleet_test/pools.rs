@@ -6,7 +6,8 @@ use navarch_proto::fleet::{
 };
 
 use super::harness::{
-    Fleet, apply_spec, node_request, order, pool_spec, provider_spec, purchase, register, spec,
+    Fleet, apply_spec, launch_request, launch_result, node_request, pool_spec, provider_spec,
+    register, spec,
 };
 
 fn scale(target: u32, hold_until_ms: u64) -> Kind {
@@ -147,8 +148,8 @@ fn new_configuration_keeps_pool_targets_clamped_to_new_limits() {
 #[test]
 fn pool_or_provider_with_instances_cannot_be_removed() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "b"));
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_request("i1", "b"));
+    fleet.accept(launch_result("i1", "m1"));
     let without_b = || FleetSpec { pools: vec![pool_spec("a", 1, 3)], ..spec() };
     assert_eq!(fleet.reject(apply_spec(without_b())), RejectionCode::Precondition);
     let moved = PoolSpec {
@@ -211,9 +212,9 @@ fn invalid_settings_and_providers_are_rejected() {
 #[test]
 fn pool_info_reports_instance_and_node_counts() {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
-    fleet.accept(order("i2", "a"));
-    fleet.accept(purchase("i2", "m2"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_request("i2", "a"));
+    fleet.accept(launch_result("i2", "m2"));
     fleet.accept(register(node_request("m2", &[]), ""));
     fleet.accept(register(node_request("other", &[("pool", "a")]), ""));
     let sick = navarch_proto::api::HealthStatus::Unhealthy;

@@ -9,14 +9,14 @@ use navarch_proto::{
 };
 
 use super::{
-    harness::{Fleet, node_request, order, purchase, register},
+    harness::{Fleet, launch_request, launch_result, node_request, register},
     instances::{fail, fail_for_node, gone, state_of, terminate},
 };
 use crate::InstanceState;
 
 /// Builds a launch request that replaces the instance `replaces`.
 fn replacement(id: &str, replaces: &str) -> Kind {
-    let Kind::RequestInstance(order) = order(id, "a") else {
+    let Kind::RequestInstance(order) = launch_request(id, "a") else {
         unreachable!("expected a launch request")
     };
     Kind::RequestInstance(RequestInstance { replaces: replaces.to_owned(), ..order })
@@ -31,13 +31,13 @@ fn with_gpu(node: &str, uuid: &str) -> RegisterNodeRequest {
 }
 
 fn running(fleet: &mut Fleet, id: &str, uuid: &str) {
-    fleet.accept(order(id, "a"));
+    fleet.accept(launch_request(id, "a"));
     come_up(fleet, id, uuid);
 }
 
 fn come_up(fleet: &mut Fleet, id: &str, uuid: &str) {
     let node = format!("m-{id}");
-    fleet.accept(purchase(id, &node));
+    fleet.accept(launch_result(id, &node));
     fleet.accept(register(with_gpu(&node, uuid), ""));
 }
 
@@ -70,7 +70,7 @@ fn only_a_running_instance_can_be_replaced() {
     running(&mut fleet, "i1", "g1");
     fleet.accept(fail("i1", FailureKind::Vanished));
     assert_eq!(fleet.reject(replacement("i2", "i1")), RejectionCode::Stale);
-    fleet.accept(order("i3", "a"));
+    fleet.accept(launch_request("i3", "a"));
     assert_eq!(fleet.reject(replacement("i4", "i3")), RejectionCode::Stale, "boots");
 }
 
@@ -107,7 +107,7 @@ fn failed_or_canceled_replacement_keeps_the_original_instance() {
     let ends: [&dyn Fn(&mut Fleet); 3] = [
         &|fleet| drop(fleet.accept(fail("i2", FailureKind::Capacity))),
         &|fleet| {
-            fleet.accept(purchase("i2", "m-i2"));
+            fleet.accept(launch_result("i2", "m-i2"));
             fleet.accept(terminate("i2"));
         },
         &|fleet| {
@@ -164,7 +164,7 @@ fn bad_gpu_backoff_doubles_until_a_good_machine_clears_it() {
         running(&mut fleet, "i1", "bad");
         fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
         let launch = |fleet: &mut Fleet, id: &str, uuid: &str| {
-            let Kind::RequestInstance(order) = order(id, "b") else {
+            let Kind::RequestInstance(order) = launch_request(id, "b") else {
                 unreachable!("expected a launch request")
             };
             let ordered = RequestInstance { region: requested_region.to_owned(), ..order };
@@ -182,7 +182,7 @@ fn bad_gpu_backoff_doubles_until_a_good_machine_clears_it() {
                 pause_ms,
                 "requested region {requested_region:?}"
             );
-            let Kind::RequestInstance(order) = order("early", "b") else { unreachable!() };
+            let Kind::RequestInstance(order) = launch_request("early", "b") else { unreachable!() };
             let early = RequestInstance { region: requested_region.to_owned(), ..order };
             assert_eq!(
                 fleet.reject(Kind::RequestInstance(early)),
@@ -200,13 +200,13 @@ fn quarantine_applies_when_agent_registers_before_launch_is_recorded() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "bad");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
-    fleet.accept(order("i2", "a"));
+    fleet.accept(launch_request("i2", "a"));
     let mut early = with_gpu("m-i2", "bad");
     let labels = &mut early.metadata.get_or_insert_default().labels;
     labels.insert("navarch.instance".to_owned(), "i2".to_owned());
     fleet.accept(register(early, ""));
     assert_eq!(state_of(&fleet, "i2"), InstanceState::Provisioning);
-    fleet.accept(purchase("i2", "m-i2"));
+    fleet.accept(launch_result("i2", "m-i2"));
     assert_eq!(fleet.state.instance("i2").unwrap().failure, FailureKind::BadGpu);
 }
 

@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
 };
 
 use super::{
-    harness::{Fleet, order, register_plain},
+    harness::{Fleet, launch_request, register_plain},
     instances::{fail_for_node, running},
 };
 use crate::limits::RETAIN_REQUESTS_MS;
@@ -29,7 +29,7 @@ fn finished_instances_and_their_nodes_are_dropped_after_a_day() {
     for (id, machine) in [("i1", "m1"), ("i2", "m2")] {
         running(&mut fleet, id, machine);
     }
-    fleet.accept(order("i3", "a"));
+    fleet.accept(launch_request("i3", "a"));
     fleet.accept(fail("i3", FailureKind::LaunchTimeout));
     fail_for_node(&mut fleet, "i2", FailureKind::NodeLost);
     let instance_id = "i1".to_owned();
@@ -55,7 +55,7 @@ fn finished_instances_and_their_nodes_are_dropped_after_a_day() {
 fn expired_request_outcomes_and_backoffs_are_dropped() {
     let mut fleet = Fleet::configured();
     fleet.apply_request("id-1", 1, register_plain("n"));
-    fleet.accept(order("i1", "a"));
+    fleet.accept(launch_request("i1", "a"));
     fleet.accept(fail("i1", FailureKind::Capacity));
     fleet.advance(RETAIN_REQUESTS_MS);
     assert_eq!(fleet.accept(drop_expired()).count, 1);

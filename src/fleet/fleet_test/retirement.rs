@@ -7,7 +7,8 @@ use navarch_proto::fleet::{
 };
 
 use super::harness::{
-    Fleet, apply_spec, node_request, order, pool_spec, provider_spec, purchase, register, spec,
+    Fleet, apply_spec, launch_request, launch_result, node_request, pool_spec, provider_spec,
+    register, spec,
 };
 use crate::FleetState;
 
@@ -40,8 +41,8 @@ fn pause(paused: bool) -> Kind {
 /// Returns a fleet whose pool `b` has one instance, with node `m1`.
 fn with_machine() -> Fleet {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "b"));
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_request("i1", "b"));
+    fleet.accept(launch_result("i1", "m1"));
     fleet.accept(register(node_request("m1", &[]), ""));
     fleet
 }
@@ -103,7 +104,7 @@ fn retiring_pool_rejects_scaling_and_launches() {
     let scale =
         ScalePool { pool: "b".to_owned(), target: 0, hold_until_ms: 0, ..Default::default() };
     let decide = SetPoolTarget { pool: "b".to_owned(), ..SetPoolTarget::default() };
-    for kind in [Kind::ScalePool(scale), Kind::SetPoolTarget(decide), order("i2", "b")] {
+    for kind in [Kind::ScalePool(scale), Kind::SetPoolTarget(decide), launch_request("i2", "b")] {
         let rejection = fleet.rejection(kind);
         assert_eq!(rejection.code(), RejectionCode::Precondition);
         let expected =
@@ -127,7 +128,7 @@ fn adding_a_retiring_pool_back_cancels_its_removal() {
     let scale =
         ScalePool { pool: "b".to_owned(), target: 2, hold_until_ms: 0, ..Default::default() };
     fleet.accept(Kind::ScalePool(scale));
-    fleet.accept(order("i2", "b"));
+    fleet.accept(launch_request("i2", "b"));
 }
 
 #[test]
@@ -143,7 +144,7 @@ fn retirement_clears_an_existing_pause_but_allows_a_new_one() {
 #[test]
 fn retirement_cancels_pending_replacements() {
     let mut fleet = with_machine();
-    let Kind::RequestInstance(plain) = order("i2", "b") else { unreachable!() };
+    let Kind::RequestInstance(plain) = launch_request("i2", "b") else { unreachable!() };
     let replaces = "i1".to_owned();
     fleet.accept(Kind::RequestInstance(RequestInstance { replaces, ..plain }));
     assert_eq!(fleet.state.pool_counts("b").size(), 1);
@@ -162,12 +163,12 @@ fn with_two_providers() -> (Fleet, FleetSpec) {
     let both = vec![provider_spec("cloud"), provider_spec("spare")];
     let whole = FleetSpec { providers: both, pools, ..spec() };
     fleet.accept(apply_spec(whole.clone()));
-    fleet.accept(order("i1", "b"));
-    fleet.accept(purchase("i1", "m1"));
-    let Kind::RequestInstance(plain) = order("i2", "b") else { unreachable!() };
+    fleet.accept(launch_request("i1", "b"));
+    fleet.accept(launch_result("i1", "m1"));
+    let Kind::RequestInstance(plain) = launch_request("i2", "b") else { unreachable!() };
     let provider = "spare".to_owned();
     fleet.accept(Kind::RequestInstance(RequestInstance { provider, ..plain }));
-    fleet.accept(purchase("i2", "m2"));
+    fleet.accept(launch_result("i2", "m2"));
     (fleet, whole)
 }
 

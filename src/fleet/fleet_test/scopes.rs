@@ -6,7 +6,7 @@ use navarch_proto::fleet::{
 };
 
 use super::{
-    harness::{Fleet, node_request, order, purchase, register},
+    harness::{Fleet, launch_request, launch_result, node_request, register},
     instances::{fail, fail_for_node, gone, terminate},
 };
 use crate::{BreakerKey, LogTime, PoolName, Scope};
@@ -29,8 +29,8 @@ fn fleet() -> (Fleet, Scope) {
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     for pool in ["a", "b"] {
         let (instance, machine) = (format!("i-{pool}"), format!("m-{pool}"));
-        fleet.accept(order(&instance, pool));
-        fleet.accept(purchase(&instance, &machine));
+        fleet.accept(launch_request(&instance, pool));
+        fleet.accept(launch_result(&instance, &machine));
         let mut request = node_request(&machine, &[]);
         request.gpus.truncate(1);
         request.gpus[0].uuid = format!("g-{pool}");
@@ -134,7 +134,7 @@ fn scoped_view_hides_backoffs_caused_by_other_pools() {
     let (mut fleet, scope) = fleet();
     for (number, pool) in ["b", "b", "a"].into_iter().enumerate() {
         let id = format!("refused-{number}");
-        fleet.accept(order(&id, pool));
+        fleet.accept(launch_request(&id, pool));
         fleet.accept(fail(&id, FailureKind::Capacity));
         let logged: Vec<_> =
             fleet.state.within(&scope).backoffs().map(|one| one.1.failures).collect();

@@ -13,7 +13,9 @@ use prost::Message as _;
 
 use super::{
     breakers::record,
-    harness::{Fleet, node_request, order, purchase, register, register_plain, verdict},
+    harness::{
+        Fleet, launch_request, launch_result, node_request, register, register_plain, verdict,
+    },
 };
 use crate::{FleetState, SnapshotError};
 
@@ -26,8 +28,8 @@ fn bytes(state: &FleetState) -> Vec<u8> {
 /// Returns a fleet that uses every kind of record and every node field.
 fn full() -> Fleet {
     let mut fleet = Fleet::configured();
-    fleet.accept(order("i1", "a"));
-    fleet.accept(purchase("i1", "m1"));
+    fleet.accept(launch_request("i1", "a"));
+    fleet.accept(launch_result("i1", "m1"));
     fleet.apply_request("id-1", 1, register(node_request("m1", &[("pool", "b")]), "r1"));
     fleet.accept(register_plain("m2"));
     let remark = |kind: RuleRemarkKind| RuleRemark {
@@ -76,7 +78,7 @@ fn full() -> Fleet {
             ttl_ms: 1000,
         }));
     }
-    fleet.accept(order("i2", "a"));
+    fleet.accept(launch_request("i2", "a"));
     fleet.accept(Kind::FailInstance(navarch_proto::fleet::FailInstance {
         instance_id: "i2".to_owned(),
         kind: FailureKind::Capacity.into(),
@@ -162,7 +164,10 @@ fn items(items: Vec<Item>) -> Result<FleetState, SnapshotError> {
 fn snapshot_with_unknown_format_or_misplaced_items_is_rejected() {
     let header = |format| Item::Header(Header { format, ..Header::default() });
     let message = items(vec![header(4)]).unwrap_err().to_string();
-    assert_eq!(message, "the snapshot has format 4; this build knows 3, upgrade this replica");
+    assert_eq!(
+        message,
+        "the snapshot has format 4, but this build supports format 3; upgrade this replica"
+    );
     assert!(matches!(items(vec![header(0)]), Err(SnapshotError::UnknownFormat { .. })));
     let node = Item::Node(navarch_proto::fleet::NodeRecord::default());
     assert!(matches!(items(vec![node.clone()]), Err(SnapshotError::Misplaced { item: 0, .. })));

@@ -40,7 +40,7 @@ fn fleet() -> Fleet {
 
 fn launch(machine: u32, pool: &str) -> Vec<Kind> {
     let (instance, node) = (format!("i{machine}"), format!("m{machine}"));
-    vec![order(&instance, pool), purchase(&instance, &node), register_plain(&node)]
+    vec![launch_request(&instance, pool), launch_result(&instance, &node), register_plain(&node)]
 }
 
 fn activate(node: &str, pool: &str) -> Kind {
@@ -153,7 +153,7 @@ fn shared_spare_is_exchanged_for_the_failed_machine() {
     assert_eq!(spares, ["m3", "m4"]);
     let info = state.spares_info(state.pool("a").unwrap(), now).unwrap();
     let expected =
-        "2 of 2 ready for $5.00 an hour, $7.50 so far; 1 stepped in and covered 8.0 GPU-hours";
+        "2 of 2 ready at $5.00 per hour, $7.50 so far; 1 activated, covering 8.0 GPU-hours";
     assert_eq!(crate::spares_summary(&info), expected);
     assert_eq!(
         ["a", "b"].map(|pool| format!("{:.2}", state.spent_this_month(pool, now))),

@@ -5,7 +5,7 @@ use navarch_proto::fleet::{
 };
 
 use super::{
-    harness::{Fleet, order, purchase, register_plain},
+    harness::{Fleet, launch_request, launch_result, register_plain},
     instances::{gone, terminate},
 };
 use crate::{FleetState, LogTime, dollars};
@@ -33,10 +33,10 @@ fn restored(fleet: &Fleet) -> FleetState {
 #[test]
 fn instance_cost_uses_provider_creation_and_termination_times() {
     let mut fleet = fleet();
-    fleet.accept(order("i1", "a"));
+    fleet.accept(launch_request("i1", "a"));
     let created_ms = fleet.now_ms;
     fleet.advance(60_000);
-    let Kind::RecordPurchase(launched) = purchase("i1", "m1") else { unreachable!() };
+    let Kind::RecordPurchase(launched) = launch_result("i1", "m1") else { unreachable!() };
     fleet.accept(Kind::RecordPurchase(RecordPurchase { created_ms, ..launched }));
     fleet.accept(register_plain("m1"));
     fleet.advance(created_ms + 40 * HOUR_MS - fleet.now_ms);
@@ -55,8 +55,8 @@ fn instance_cost_uses_provider_creation_and_termination_times() {
     assert_eq!(all(&restored(&fleet)), all(&fleet.state));
     assert_eq!(all(&fleet.state).len(), 3, "one total per day");
     fleet.advance(400 * 24 * HOUR_MS);
-    fleet.accept(order("i2", "a"));
-    fleet.accept(purchase("i2", "m2"));
+    fleet.accept(launch_request("i2", "a"));
+    fleet.accept(launch_result("i2", "m2"));
     fleet.accept(terminate("i2"));
     fleet.accept(gone("i2"));
     assert!(spent(&fleet) < 1.0, "13 months are kept");

@@ -76,14 +76,14 @@ pub use node_command::{CommandState, NodeCommand};
 pub use node_history::{NodeHistory, RememberedEvent};
 pub use pool::{Pool, PoolCounts};
 pub use pool_metrics::{PoolMetrics, ReportedValue};
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "the old names stay available")]
 pub use quarantined_gpu::GivenUpGpu;
 pub(crate) use quarantined_gpu::Quarantine;
 pub use quarantined_gpu::QuarantinedGpu;
 pub(crate) use recent_request_ids::{EarlierRequest, RecentRequestIds};
 pub use rule_notice::{RuleNotice, RuleNoticeKey};
 pub use scheduler_status::SchedulerStatus;
-#[allow(deprecated, reason = "programs that use the old names go on working")]
+#[allow(deprecated, reason = "the old names stay available")]
 pub use scheduling_state::Administrative;
 pub(crate) use scheduling_state::SchedulingStep;
 pub use scheduling_state::{Drain, SchedulingState};

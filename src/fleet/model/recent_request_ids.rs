@@ -71,7 +71,7 @@ mod tests {
         let one = RecentRequestIds::default().and("a", at(1)).and("", at(2));
         assert_eq!(one.iter().count(), 1, "an empty id is not stored");
         assert!(one.has("a", at(RETAIN_REQUESTS_MS)) && !one.has("b", at(10)));
-        assert!(!one.has("a", at(1 + RETAIN_REQUESTS_MS)), "five minutes are over");
+        assert!(!one.has("a", at(1 + RETAIN_REQUESTS_MS)), "the id expires after five minutes");
         assert_eq!(one.and("b", at(1 + RETAIN_REQUESTS_MS)).iter().count(), 1);
         let many = (0..LIMIT + 5).fold(one, |kept, number| kept.and(&format!("n{number}"), at(20)));
         assert_eq!(many.iter().count(), LIMIT);

@@ -23,7 +23,7 @@ pub(crate) fn cost_by_day(
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
-        reason = "no price is below 0, and a cast stops at the largest"
+        reason = "prices are not negative, and the cast saturates"
     )]
     let nano_an_hour = (price_per_hour * 1e9).round() as u64;
     let days = if nano_an_hour == 0 || from >= until { 0..0 } else { from.day()..until.day() + 1 };

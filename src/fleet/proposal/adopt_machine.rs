@@ -118,7 +118,7 @@ fn checked(
     let provider_ref = ProviderRef::new(&proposal.provider_ref)?;
     record_purchase::check_price(proposal.price_per_hour)?;
     shared::check_provider(state, &proposal.provider)?;
-    let place = shared::place(
+    let place = shared::checked_location(
         state,
         &proposal.provider,
         proposal.region.as_str(),

@@ -67,7 +67,8 @@ pub(super) fn check_revision(
         return Ok(());
     }
     Err(Refusal::stale(format!(
-        "the breaker of {key} is at revision {}, and the proposal saw {seen}; look again",
+        "the breaker of {key} is at revision {}, but the proposal is based on revision {seen}; \
+         read it again",
         breaker.revision
     )))
 }

@@ -21,7 +21,7 @@ pub(super) fn apply(
     };
     if proposal.seen_ms <= ms_or_zero(loss.last_seen) {
         return Err(Refusal::stale(format!(
-            "node {} was seen at {} ms, which its loss already took into account",
+            "node {} was last seen at {} ms, which was already known when it was declared lost",
             node.id, proposal.seen_ms
         )));
     }

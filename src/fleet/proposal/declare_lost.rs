@@ -26,14 +26,14 @@ pub(super) fn apply(
     }
     if Revision(proposal.node_revision) != node.revision {
         return Err(Refusal::stale(format!(
-            "node {} is at revision {}, and the proposal saw {}; look again",
+            "node {} is at revision {}, but the proposal is based on revision {}; read it again",
             node.id, node.revision, proposal.node_revision
         )));
     }
     let last_seen = state.nodes.last_seen(node.number).map(|seen| seen.at);
     if LogTime::from_ms(proposal.last_seen_ms).as_ms() != ms_or_zero(last_seen) {
         return Err(Refusal::stale(format!(
-            "node {} was last seen at {} ms, and the proposal saw {} ms; look again",
+            "node {} was last seen at {} ms, but the proposal assumes {} ms; read it again",
             node.id,
             ms_or_zero(last_seen),
             proposal.last_seen_ms
@@ -51,6 +51,6 @@ pub(super) fn apply(
         .reason(&reason)
         .change("liveness", "beating", "lost");
     context.emit(shared::with_status_change(event, state, &node));
-    launch_failures::note_node(state, context, &node, &reason);
+    launch_failures::record_node(state, context, &node, &reason);
     Ok(shared::accepted_node(state, node.id.as_str()))
 }

@@ -24,7 +24,7 @@ pub(super) fn apply(
     let for_verdict = proposal.for_verdict;
     if for_verdict && !node.health.latched {
         return Err(Refusal::stale(format!(
-            "node {} was to be drained for an unhealthy verdict, and none stands any more",
+            "node {} no longer has the unhealthy verdict for which it was to be drained",
             node.id
         )));
     }

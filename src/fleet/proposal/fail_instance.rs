@@ -57,7 +57,7 @@ pub(super) fn apply(
         FailureKind::Vanished | FailureKind::Ended => {
             state.record_final_cost(&instance, proposal.ended_ms);
             if launch_failures::is_new(state, &instance, context.now) {
-                launch_failures::note(state, context, &instance, &proposal.reason);
+                launch_failures::record_failure(state, context, &instance, &proposal.reason);
             }
             shared::terminate_node(state, context, &instance, "the provider has no such machine");
         }
@@ -66,9 +66,11 @@ pub(super) fn apply(
             count_replacement(state, context, &instance);
             quarantined_gpus::remember(state, context, &instance, &proposal.reason);
         }
-        FailureKind::Stale => launch_failures::note(state, context, &instance, &proposal.reason),
+        FailureKind::Stale => {
+            launch_failures::record_failure(state, context, &instance, &proposal.reason)
+        }
         FailureKind::Preflight => {
-            launch_failures::note(state, context, &instance, &proposal.reason);
+            launch_failures::record_failure(state, context, &instance, &proposal.reason);
             quarantined_gpus::remember(state, context, &instance, &proposal.reason);
         }
         FailureKind::Unspecified
@@ -91,8 +93,10 @@ pub(super) fn apply(
 fn check_node(state: &FleetState, instance: &Instance, kind: FailureKind) -> Result<(), Refusal> {
     let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
     let recovery = match (kind, node) {
-        (FailureKind::NodeLost, Some(node)) if !node.is_lost() => "is heard from again",
-        (FailureKind::NodeUnhealthy, Some(node)) if !node.health.latched => "was cleared",
+        (FailureKind::NodeLost, Some(node)) if !node.is_lost() => "is sending heartbeats again",
+        (FailureKind::NodeUnhealthy, Some(node)) if !node.health.latched => {
+            "is no longer unhealthy"
+        }
         _ => return Ok(()),
     };
     let node = node.map_or("", |node| node.id.as_str());

@@ -37,6 +37,13 @@ pub(super) fn apply(
         .change("until_ms", gpu.until.as_ms(), "");
     context.emit(event);
     state.given_up_gpus.remove(uuid);
-    gpu_records::note(state, context, uuid, GpuIncidentKind::Released, "", &proposal.reason);
+    gpu_records::record_incident(
+        state,
+        context,
+        uuid,
+        GpuIncidentKind::Released,
+        "",
+        &proposal.reason,
+    );
     Ok(Accepted::default())
 }

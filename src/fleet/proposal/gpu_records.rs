@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Records an incident for a GPU, with its node and description.
-pub(super) fn note(
+pub(super) fn record_incident(
     state: &mut FleetState,
     context: &Context<'_>,
     gpu: &str,
@@ -38,7 +38,7 @@ pub(super) fn note(
 }
 
 /// Records a report's new health events as GPU faults.
-pub(super) fn note_faults(
+pub(super) fn record_faults(
     state: &mut FleetState,
     context: &Context<'_>,
     node: &Node,
@@ -55,7 +55,7 @@ pub(super) fn note_faults(
         }
         let gpu = state.gpu_record_key(node, gpu_at(node, &gpus, event.gpu_index));
         let fault = fault(event.kind, event.code);
-        note(state, context, &gpu, GpuIncidentKind::Fault, node.id.as_str(), &fault);
+        record_incident(state, context, &gpu, GpuIncidentKind::Fault, node.id.as_str(), &fault);
     }
 }
 
@@ -68,7 +68,7 @@ fn fault(kind: HealthEventType, code: u32) -> String {
 }
 
 /// Records that a GPU made its node unhealthy.
-pub(super) fn note_verdict(
+pub(super) fn record_verdict_incident(
     state: &mut FleetState,
     context: &Context<'_>,
     node: &Node,
@@ -76,12 +76,12 @@ pub(super) fn note_verdict(
     reason: &str,
 ) {
     let gpu = state.gpu_record_key(node, gpu_of(node, event));
-    note(state, context, &gpu, GpuIncidentKind::Unhealthy, node.id.as_str(), reason);
+    record_incident(state, context, &gpu, GpuIncidentKind::Unhealthy, node.id.as_str(), reason);
 }
 
 /// Records the result of a repair command, and returns the action and the GPU. Returns `None` for
 /// other commands.
-pub(super) fn note_repair(
+pub(super) fn record_repair(
     state: &mut FleetState,
     context: &Context<'_>,
     command: &NodeCommand,
@@ -94,12 +94,12 @@ pub(super) fn note_repair(
         _ => GpuIncidentKind::RepairFailed,
     };
     let gpu = state.gpu_record_key(&node, repaired_gpu(&node));
-    note(state, context, &gpu, kind, node.id.as_str(), action.name());
+    record_incident(state, context, &gpu, kind, node.id.as_str(), action.name());
     Some((action, gpu))
 }
 
 /// Records a move for each GPU whose last incident was on a different node.
-pub(super) fn note_moves(state: &mut FleetState, context: &Context<'_>, id: &NodeId) {
+pub(super) fn record_moves(state: &mut FleetState, context: &Context<'_>, id: &NodeId) {
     if state.gpu_records.is_empty() {
         return;
     }
@@ -108,7 +108,7 @@ pub(super) fn note_moves(state: &mut FleetState, context: &Context<'_>, id: &Nod
         let last = state.gpu_records.get(&gpu.uuid).and_then(|record| record.incidents().last());
         let moved = last.is_some_and(|last| *last.node_id != *id.as_str());
         if moved && !state.nodes.is_gpu_shared(id, &gpu.uuid) {
-            note(state, context, &gpu.uuid, GpuIncidentKind::Moved, id.as_str(), "");
+            record_incident(state, context, &gpu.uuid, GpuIncidentKind::Moved, id.as_str(), "");
         }
     }
 }

@@ -1,6 +1,6 @@
 use navarch_proto::fleet::{Accepted, HoldReplacement};
 
-use super::shared::{Hold, note_hold};
+use super::shared::{Hold, record_hold};
 use crate::{
     event::{Context, EventKind},
     outcome::Refusal,
@@ -9,7 +9,7 @@ use crate::{
 
 const HOLD: Hold = Hold {
     field: "replacement_held",
-    note: |pool| &mut pool.replacement_held,
+    reason_of: |pool| &mut pool.replacement_held,
     held: EventKind::ReplacementHeld,
     released: EventKind::ReplacementReleased,
 };
@@ -20,5 +20,5 @@ pub(super) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    note_hold(&HOLD, &proposal.pool, &proposal.reason, state, context)
+    record_hold(&HOLD, &proposal.pool, &proposal.reason, state, context)
 }

@@ -21,7 +21,7 @@ pub(super) fn is_new(state: &FleetState, instance: &Instance, now: LogTime) -> b
 }
 
 /// Records a launch failure for a failed node, if its instance is new.
-pub(super) fn note_node(
+pub(super) fn record_node(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
@@ -29,13 +29,13 @@ pub(super) fn note_node(
 ) {
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
     if let Some(instance) = instance.filter(|one| is_new(state, one, context.now)).map(Arc::clone) {
-        note(state, context, &instance, reason);
+        record_failure(state, context, &instance, reason);
     }
 }
 
 /// Records that an instance never became ready, unless another recent launch at the same location
 /// is healthy.
-pub(super) fn note(
+pub(super) fn record_failure(
     state: &mut FleetState,
     context: &mut Context<'_>,
     instance: &Instance,

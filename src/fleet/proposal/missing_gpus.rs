@@ -55,5 +55,5 @@ pub(super) fn latch(
         .change("rule", &node.health.rule, &health.rule);
     state.nodes.update(node.id.as_str(), |record| record.health = health);
     context.emit(shared::with_status_change(event, state, node));
-    launch_failures::note_node(state, context, node, reason);
+    launch_failures::record_node(state, context, node, reason);
 }

@@ -43,7 +43,7 @@ pub(super) fn remember(
         if is_shared(state, node_id, &uuid) {
             continue;
         }
-        gpu_records::note(
+        gpu_records::record_incident(
             state,
             context,
             uuid.as_str(),

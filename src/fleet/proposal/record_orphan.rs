@@ -22,7 +22,7 @@ pub(super) fn apply(
     let id = InstanceId::new(&proposal.instance_id)?;
     let provider_ref = ProviderRef::new(&proposal.provider_ref)?;
     let pool = PoolName::shared(state.texts.share(&proposal.pool))?;
-    let place = shared::place(
+    let place = shared::checked_location(
         state,
         &proposal.provider,
         proposal.region.as_str(),
@@ -33,7 +33,7 @@ pub(super) fn apply(
     let explained = state.instances.by_ref(provider.as_str(), provider_ref.as_str());
     if let Some(instance) = explained.filter(|instance| instance.may_have_machine()) {
         return Err(Refusal::stale(format!(
-            "machine {provider_ref} of provider {provider} is that of instance {}",
+            "machine {provider_ref} of provider {provider} belongs to instance {}",
             instance.id
         )));
     }

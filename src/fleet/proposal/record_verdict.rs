@@ -43,7 +43,7 @@ pub(super) fn apply(
     rule_notices::check(&proposal.remarks)?;
     check_fresh(proposal, state, &node)?;
     if !reported.is_empty() {
-        gpu_records::note_faults(state, context, &node, &reported);
+        gpu_records::record_faults(state, context, &node, &reported);
         state.histories.remember(&node.id, context.index, reported.into_iter());
     }
     let health = node.health.after(report, context.now);
@@ -72,8 +72,8 @@ pub(super) fn apply(
         }
         let by_operator = report.event.is_some_and(|event| !event.requested_by.is_empty());
         if let Some(reason) = latched.filter(|_| !by_operator) {
-            gpu_records::note_verdict(state, context, &node, report.event, &reason);
-            launch_failures::note_node(state, context, &node, &reason);
+            gpu_records::record_verdict_incident(state, context, &node, report.event, &reason);
+            launch_failures::record_node(state, context, &node, &reason);
         }
     }
     rule_notices::make(state, context, &node, &proposal.remarks);
@@ -97,21 +97,23 @@ fn reason_of_change<'a>(before: &Health, after: &'a Health) -> &'a Arc<str> {
 fn check_fresh(proposal: &RecordVerdict, state: &FleetState, node: &Node) -> Result<(), Refusal> {
     if proposal.policy_revision != state.policy_revision {
         return Err(Refusal::stale(format!(
-            "the verdict on node {} is by policy revision {}, and the present one is {}; judge again",
+            "the verdict on node {} is based on policy revision {}, but the current revision is \
+             {}; evaluate the report again",
             node.id, proposal.policy_revision, state.policy_revision
         )));
     }
     if proposal.node_incarnation != node.incarnation {
         return Err(Refusal::stale(format!(
-            "the verdict is on incarnation {} of node {}, and the present one is {}; judge again",
+            "the verdict is for incarnation {} of node {}, but the current incarnation is {}; \
+             evaluate the report again",
             proposal.node_incarnation, node.id, node.incarnation
         )));
     }
     let revision = state.history(node.id.as_str()).map_or(0, |history| history.revision);
     match proposal.history_revision {
         Some(seen) if seen != revision => Err(Refusal::stale(format!(
-            "the verdict on node {} is by revision {seen} of its history, and the present one is {revision}; judge \
-             again",
+            "the verdict on node {} is based on revision {seen} of its history, but the current \
+             revision is {revision}; evaluate the report again",
             node.id
         ))),
         Some(_) | None => Ok(()),

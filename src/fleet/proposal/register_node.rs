@@ -65,7 +65,7 @@ pub(super) fn apply(
             }
             refresh(registration, &node, state, context);
             missing_gpus::check(state, context, &id);
-            gpu_records::note_moves(state, context, &id);
+            gpu_records::record_moves(state, context, &id);
             Ok(shared::accepted_node(state, id.as_str()))
         }
         None => create(registration, id, state, context),
@@ -156,7 +156,7 @@ fn create(
     let (id, accepted) = (node.id.clone(), shared::accepted_of(&node));
     state.nodes.insert(node);
     join_token::use_once(state, context);
-    gpu_records::note_moves(state, context, &id);
+    gpu_records::record_moves(state, context, &id);
     let Some(instance) = registration.instance else {
         return Ok(accepted);
     };

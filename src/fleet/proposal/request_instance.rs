@@ -140,7 +140,7 @@ fn replaced(
     // The pool already launches to fill this instance's vacancy, so a replacement would be surplus.
     if replaced.state != InstanceState::Running {
         return Err(Refusal::stale(format!(
-            "instance {} is {}; only a machine that runs is replaced",
+            "instance {} is {}; only a running instance can be replaced",
             replaced.id, replaced.state
         )));
     }

@@ -61,7 +61,7 @@ pub(super) fn check_revision(what: &str, seen: u64, is: Revision) -> Result<(), 
         return Ok(());
     }
     Err(Refusal::stale(format!(
-        "{what} is at revision {is}, and the proposal saw {seen}; read it again"
+        "{what} is at revision {is}, but the proposal is based on revision {seen}; read it again"
     )))
 }
 
@@ -260,7 +260,7 @@ pub(super) fn finish_command(
         command.output = stored(output, limit);
         command.error = stored(error, limit);
     });
-    let repaired = gpu_records::note_repair(state, context, &before, after);
+    let repaired = gpu_records::record_repair(state, context, &before, after);
     let kind = match after {
         CommandState::Expired => EventKind::CommandExpired,
         CommandState::Queued
@@ -321,7 +321,7 @@ pub(super) fn keep_instance(
 }
 
 /// Validates an instance's provider, location and type.
-pub(super) fn place(
+pub(super) fn checked_location(
     state: &mut FleetState,
     provider: &str,
     region: &str,
@@ -355,7 +355,7 @@ pub(super) struct Hold {
     /// The field's name in events.
     pub(super) field: &'static str,
     /// Accesses the reason field in a pool's record.
-    pub(super) note: fn(&mut Pool) -> &mut Arc<str>,
+    pub(super) reason_of: fn(&mut Pool) -> &mut Arc<str>,
     /// The event emitted when the hold is set or changed.
     pub(super) held: EventKind,
     /// The event emitted when the hold is cleared.
@@ -363,7 +363,7 @@ pub(super) struct Hold {
 }
 
 /// Sets, changes or clears a hold on the pool `name`.
-pub(super) fn note_hold(
+pub(super) fn record_hold(
     hold: &Hold,
     name: &str,
     reason: &str,
@@ -373,7 +373,7 @@ pub(super) fn note_hold(
     let pool = pool(state, name)?;
     let reason = stored(reason, MAX_REASON_BYTES);
     let mut after = (*pool).clone();
-    let before = std::mem::replace((hold.note)(&mut after), Arc::clone(&reason));
+    let before = std::mem::replace((hold.reason_of)(&mut after), Arc::clone(&reason));
     if before != reason {
         let kind = if reason.is_empty() { hold.released } else { hold.held };
         let event = Event::new(kind, Subject::Pool(pool.name.as_str()))

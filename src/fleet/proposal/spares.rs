@@ -22,7 +22,7 @@ pub(super) fn reserve(
     let id = shared::node(state, &proposal.node_id)?.id.clone();
     if !reserve_if_surplus(state, context, id.as_str()) {
         return Err(Refusal::stale(format!(
-            "node {id} is not active, or its pool has no use for another spare"
+            "node {id} is not active, or its pool does not need another spare"
         )));
     }
     Ok(shared::accepted_node(state, id.as_str()))

@@ -250,13 +250,13 @@ kind: Config
 current-context: a
 contexts:
 - {name: a, context: {cluster: c, user: u, namespace: gpus}}
-- {name: b, context: {cluster: c, user: nobody}}
+- {name: b, context: {cluster: c, user: anonymous}}
 - {name: p, context: {cluster: c, user: program}}
 clusters:
 - {name: c, cluster: {server: 'https://k.example:6443'}}
 users:
 - {name: u, user: {tokenFile: token}}
-- {name: nobody, user: {}}
+- {name: anonymous, user: {}}
 - {name: program, user: {exec: {apiVersion: v1, command: aws, args: [eks]}}}
 ";
 

@@ -13,7 +13,7 @@ async fn list_restarts_when_continue_token_expires() {
     let gone = (410, json!({ "kind": "Status", "code": 410, "reason": "Expired" }));
     let nodes = [page(&["a", "b"], "more"), gone, page(&["a"], "more"), page(&["c"], "")];
     let (scheduler, script, _folder) = client([&nodes[..], &[page(&[], "")]].concat()).await;
-    let names = scheduler.look().await.unwrap().nodes.into_iter().map(|node| node.name);
+    let names = scheduler.snapshot().await.unwrap().nodes.into_iter().map(|node| node.name);
     assert_eq!(names.collect::<Vec<_>>(), ["a", "c"]);
     let requests = script.lock().unwrap().requests.clone();
     let (first, next) =
@@ -34,7 +34,7 @@ async fn invalid_responses_and_node_names_yield_errors_with_a_remedy() {
         ((401, json!({ "message": "Unauthorized" })), "kubectl create token navarch-scheduler"),
     ] {
         let (scheduler, ..) = client(vec![answer]).await;
-        let error = scheduler.look().await.unwrap_err().to_string();
+        let error = scheduler.snapshot().await.unwrap_err().to_string();
         assert!(error.contains(remedy), "{error}");
     }
     let (scheduler, script, _folder) = client(vec![(404, json!("no such page"))]).await;

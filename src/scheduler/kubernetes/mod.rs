@@ -124,7 +124,7 @@ impl Scheduler for Kubernetes {
         "Kubernetes"
     }
 
-    async fn look(&self) -> Result<Snapshot, SchedulerError> {
+    async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let mut nodes = self.api.list("nodes", "", |node: Node| Some(node.describe())).await?;
         let now_ms = self.api.clock().wall_ms();
         let names = nodes.iter().enumerate().map(|(index, node)| (node.name.as_str(), index));
@@ -163,7 +163,7 @@ impl Scheduler for Kubernetes {
         }
     }
 
-    async fn tell_health(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
+    async fn report_health(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
         health::update_condition(&self.api, node, why).await
     }
 }

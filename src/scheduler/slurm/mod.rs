@@ -123,7 +123,7 @@ impl Scheduler for Slurm {
         "Slurm"
     }
 
-    async fn look(&self) -> Result<Snapshot, SchedulerError> {
+    async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let nodes: Vec<Node> = self.api.list("nodes").await?;
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let busy: Vec<bool> = nodes.iter().map(Node::is_busy).collect();

@@ -107,7 +107,7 @@ async fn until(
     let clock = Clock::system();
     let mut last = None;
     for _ in 0..150 {
-        let snapshot = slurm.look().await.unwrap();
+        let snapshot = slurm.snapshot().await.unwrap();
         if predicate(&snapshot) {
             return snapshot;
         }
@@ -133,7 +133,11 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     }
     let mut cluster = Cluster::begin();
     let slurm = cluster.client(cluster.folder.path().join("jwt.key"));
-    assert_eq!(slurm.look().await.unwrap(), Snapshot::default(), "FUTURE nodes must not be listed");
+    assert_eq!(
+        slurm.snapshot().await.unwrap(),
+        Snapshot::default(),
+        "FUTURE nodes must not be listed"
+    );
 
     cluster.submit("--gpus=8 --job-name=first");
     cluster.submit("--gpus-per-node=4 --array=1-6%2");
@@ -165,7 +169,7 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     slurm.hold(NODE, "XID 79").await.unwrap();
     slurm.evict(NODE, Eviction::Graceful).await.unwrap();
     assert!(
-        is_busy(&slurm.look().await.unwrap()),
+        is_busy(&slurm.snapshot().await.unwrap()),
         "a graceful eviction must leave the job running"
     );
     slurm.evict(NODE, Eviction::Everything).await.unwrap();
@@ -180,7 +184,7 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
     cluster.machines.pop().unwrap().kill().unwrap();
     slurm.remove(NODE).await.unwrap();
     slurm.remove(NODE).await.unwrap();
-    assert!(slurm.look().await.unwrap().nodes.is_empty());
+    assert!(slurm.snapshot().await.unwrap().nodes.is_empty());
     for done in [slurm.hold(NODE, "x").await, slurm.release(NODE).await] {
         done.unwrap();
     }
@@ -197,18 +201,18 @@ async fn operator_drain_is_preserved(cluster: &Cluster, slurm: &Slurm) {
     );
     slurm.hold(NODE, "scale-down").await.unwrap();
     slurm.release(NODE).await.unwrap();
-    let snapshot = slurm.look().await.unwrap();
+    let snapshot = slurm.snapshot().await.unwrap();
     assert_eq!(node(&snapshot).cordoned_by_others.as_deref(), Some("new cables"));
     assert_eq!(node(&snapshot).cordoned_by_us, None);
     cluster.run(&format!("scontrol update nodename={NODE} state=resume"));
 
     slurm.hold(NODE, "scale-down").await.unwrap();
-    let snapshot = slurm.look().await.unwrap();
+    let snapshot = slurm.snapshot().await.unwrap();
     assert_eq!(node(&snapshot).cordoned_by_us.as_deref(), Some("scale-down"));
     assert!(cluster.run("sinfo --list-reasons").contains("navarch: scale-down"));
     slurm.release(NODE).await.unwrap();
     slurm.release(NODE).await.unwrap();
-    let snapshot = slurm.look().await.unwrap();
+    let snapshot = slurm.snapshot().await.unwrap();
     assert_eq!(
         (&node(&snapshot).cordoned_by_us, &node(&snapshot).cordoned_by_others),
         (&None, &None)
@@ -225,14 +229,14 @@ async fn operator_drain_is_preserved(cluster: &Cluster, slurm: &Slurm) {
 async fn bad_credentials_and_outages_are_errors(cluster: &Cluster) {
     let wrong = cluster.folder.path().join("wrong.key");
     fs::write(&wrong, "another key").unwrap();
-    let error = cluster.client(wrong).look().await.unwrap_err();
+    let error = cluster.client(wrong).snapshot().await.unwrap_err();
     let SchedulerError::Refused(why) = &error else { panic!("{error}") };
     assert!(why.contains("jwt_key"), "{why}");
     let missing = cluster.folder.path().join("no.key");
-    assert!(cluster.client(missing).look().await.unwrap_err().to_string().contains("no.key"));
+    assert!(cluster.client(missing).snapshot().await.unwrap_err().to_string().contains("no.key"));
     let key = cluster.folder.path().join("jwt.key");
     let slurm = cluster.client(key);
-    slurm.look().await.unwrap();
+    slurm.snapshot().await.unwrap();
     cluster.script("run", &["scontrol", "shutdown"]);
-    assert!(matches!(slurm.look().await, Err(SchedulerError::Failed(_))));
+    assert!(matches!(slurm.snapshot().await, Err(SchedulerError::Failed(_))));
 }

@@ -102,7 +102,7 @@ fn node<'a>(snapshot: &'a Snapshot, name: &str) -> &'a SchedulerNode {
 
 /// Returns the IDs of the work on a node.
 async fn work(scheduler: &Kubernetes, name: &str) -> Vec<String> {
-    let snapshot = scheduler.look().await.unwrap();
+    let snapshot = scheduler.snapshot().await.unwrap();
     node(&snapshot, name).work.iter().map(|work| work.id.clone()).collect()
 }
 
@@ -111,7 +111,7 @@ async fn wait_for(scheduler: &Kubernetes, predicate: impl Fn(&Snapshot) -> bool)
     let clock = Clock::system();
     let mut snapshot = Snapshot::default();
     for _ in 0..300 {
-        snapshot = scheduler.look().await.unwrap();
+        snapshot = scheduler.snapshot().await.unwrap();
         if predicate(&snapshot) {
             return snapshot;
         }
@@ -164,7 +164,7 @@ async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
     let (held, ()) = tokio::join!(scheduler.hold("held", "XID 79"), others);
     held.unwrap();
     scheduler.hold("held", "XID 79").await.unwrap();
-    let snapshot = scheduler.look().await.unwrap();
+    let snapshot = scheduler.snapshot().await.unwrap();
     let seen = node(&snapshot, "held");
     assert_eq!(seen.cordoned_by_us.as_deref(), Some("XID 79"));
     assert!(seen.cordoned_by_others.is_some());
@@ -180,14 +180,14 @@ async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
         (spec["taints"].as_array().unwrap().len(), &spec["unschedulable"]),
         (4, &json!(true))
     );
-    let snapshot = scheduler.look().await.unwrap();
+    let snapshot = scheduler.snapshot().await.unwrap();
     assert_eq!(node(&snapshot, "held").cordoned_by_us, None);
     for _ in 0..2 {
         scheduler.remove("held").await.unwrap();
     }
     // Cordoning a removed node succeeds and does nothing.
     scheduler.hold("held", "XID 79").await.unwrap();
-    assert!(scheduler.look().await.unwrap().nodes.is_empty());
+    assert!(scheduler.snapshot().await.unwrap().nodes.is_empty());
 }
 
 /// Checks that eviction respects disruption budgets and Jobs until the deadline, and then empties
@@ -213,13 +213,13 @@ async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     let why = scheduler.evict("busy", Eviction::Graceful).await.unwrap_err().to_string();
     assert!(why.contains("Pod default/kept: The disruption budget one needs 1"), "{why}");
     assert!(why.contains("more than one PodDisruptionBudget"), "{why}");
-    let snapshot = scheduler.look().await.unwrap();
+    let snapshot = scheduler.snapshot().await.unwrap();
     let ending = node(&snapshot, "busy").work.iter().filter(|work| work.ends_by_ms.is_some());
     assert_eq!(ending.map(|work| work.id.as_str()).collect::<Vec<_>>(), ["Pod default/serving"]);
 
     let why = scheduler.evict("busy", Eviction::Everything).await.unwrap_err().to_string();
     assert_eq!(why, "still terminating: Pod default/kept");
-    let snapshot = scheduler.look().await.unwrap();
+    let snapshot = scheduler.snapshot().await.unwrap();
     let work_left = &node(&snapshot, "busy").work;
     assert!(work_left.len() == 5 && work_left.iter().all(|work| work.ends_by_ms.is_some()));
     // Only terminating Pods remain, and they must not block a drain after its deadline.
@@ -271,13 +271,13 @@ async fn terminating_namespace_is_not_an_error(cluster: &Cluster, scheduler: &Ku
 async fn health_is_a_condition(cluster: &Cluster, scheduler: &Kubernetes) {
     let read = async || cluster.admin_request("GET", "/api/v1/nodes/busy", Value::Null).await;
     for (why, status) in [("XID 79", "False"), ("", "True")] {
-        scheduler.tell_health("busy", why).await.unwrap();
+        scheduler.report_health("busy", why).await.unwrap();
         let node = read().await;
         let mut conditions = node["status"]["conditions"].as_array().unwrap().iter();
         let condition = conditions.find(|one| one["type"] == "NavarchHealthy").unwrap();
         assert_eq!(condition["status"], status);
         assert_eq!(condition["message"].as_str().unwrap_or_default(), why);
-        scheduler.tell_health("busy", why).await.unwrap();
+        scheduler.report_health("busy", why).await.unwrap();
         assert_eq!(
             node["metadata"]["resourceVersion"],
             read().await["metadata"]["resourceVersion"]
@@ -290,18 +290,18 @@ async fn listings_have_several_pages(cluster: &Cluster, scheduler: &Kubernetes) 
     for number in 0..250 {
         add_node(cluster, &format!("n{number}")).await;
     }
-    let snapshot = scheduler.look().await.unwrap();
+    let snapshot = scheduler.snapshot().await.unwrap();
     // This is one node more than the page size.
     assert_eq!(snapshot.nodes.len(), 251);
 }
 
 /// Checks that authentication and authorization errors include the remedy.
 async fn auth_errors_include_remedy(cluster: &Cluster) {
-    let refused = cluster.scheduler("nobodys-token").look().await.unwrap_err();
+    let refused = cluster.scheduler("nobodys-token").snapshot().await.unwrap_err();
     let has_remedy = |error: &SchedulerError, remedy: &str| matches!(error, SchedulerError::Refused(why) if why.contains(remedy));
     assert!(has_remedy(&refused, "kubectl create token"), "{refused}");
     let scheduler = cluster.scheduler(&cluster.token().await);
     cluster.revoke_permissions().await;
-    let refused = scheduler.look().await.unwrap_err();
+    let refused = scheduler.snapshot().await.unwrap_err();
     assert!(has_remedy(&refused, "apply deploy/kubernetes/scheduler.yaml"), "{refused}");
 }
