@@ -239,7 +239,7 @@ impl Controller for Backups {
         self.situation(fleet, now_ms).rest()
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

@@ -18,5 +18,5 @@ async fn leader_crash_mid_operation_neither_leaks_nor_duplicates_machines() {
     assert_eq!(report.violations(), [""; 0]);
     let struck = report.points.iter().filter(|point| point.after_ms.is_some()).count();
     assert!(struck >= 5, "{:?}", report.points);
-    assert!(report.bought > 5 && report.ended > 0, "{report:?}");
+    assert!(report.launched > 5 && report.ended > 0, "{report:?}");
 }

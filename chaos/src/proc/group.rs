@@ -109,12 +109,12 @@ impl Group {
     fn paths(&self, number: usize) -> ReplicaPaths {
         let at = 2 * (number - 1);
         let paths =
-            ReplicaPaths::new(&self.directory.path(), number, (self.ports[at], self.ports[at + 1]));
+            ReplicaPaths::new(&self.directory.path(), number, self.ports[at], self.ports[at + 1]);
         if self.links.is_none() {
             return paths;
         }
         let at = at + 2 * MAX_REPLICAS + 1;
-        paths.behind((self.ports[at], self.ports[at + 1]))
+        paths.behind(self.ports[at], self.ports[at + 1])
     }
 
     /// Returns the `host:port` at which clients reach each replica.

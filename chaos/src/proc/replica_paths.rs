@@ -29,7 +29,7 @@ pub struct ReplicaPaths {
 
 impl ReplicaPaths {
     /// Returns the addresses and paths for replica `number` under `directory`.
-    pub(super) fn new(directory: &Path, number: usize, (port, peer_port): (u16, u16)) -> Self {
+    pub(super) fn new(directory: &Path, number: usize, port: u16, peer_port: u16) -> Self {
         let name = format!("r{number}");
         let (address, peer_address) = (local(port), local(peer_port));
         Self {
@@ -45,7 +45,7 @@ impl ReplicaPaths {
     }
 
     /// Advertises the given proxy ports instead of the listen ports.
-    pub(super) fn behind(self, (port, peer_port): (u16, u16)) -> Self {
+    pub(super) fn behind(self, port: u16, peer_port: u16) -> Self {
         Self { reach: local(port), peer_reach: local(peer_port), ..self }
     }
 
@@ -129,8 +129,8 @@ mod tests {
     #[test]
     fn generated_replica_configurations_parse() {
         let directory = Path::new("/tmp/with \"quotes\"");
-        let replicas = [1, 2, 3]
-            .map(|port| ReplicaPaths::new(directory, usize::from(port), (port, 100 + port)));
+        let replicas =
+            [1, 2, 3].map(|port| ReplicaPaths::new(directory, usize::from(port), port, 100 + port));
         let sections = "providers:\n  p: {type: http, url: \"http://{cloud}\"}\n".to_owned();
         let fleet = FleetFile { sections, ..FleetFile::quiet() };
         let defaults = GroupOptions::new(PathBuf::new());
@@ -147,7 +147,7 @@ mod tests {
         let replica = navarch_config::parse(&often, "test.yaml").expect("loads").replica;
         assert_eq!(replica.snapshot_every, Some(60));
         assert_eq!(with_snapshots(&often, None), text);
-        let behind = replicas[2].clone().behind((13, 113));
+        let behind = replicas[2].clone().behind(13, 113);
         let waits = behind.config_text(&[], &defaults, "");
         let waits = navarch_config::parse(&waits, "test.yaml").expect("loads").replica;
         assert!(waits.initial_replicas.is_empty());

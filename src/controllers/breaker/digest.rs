@@ -47,7 +47,7 @@ impl Controller for Digest {
         PERIOD
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

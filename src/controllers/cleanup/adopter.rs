@@ -133,7 +133,7 @@ impl Controller for Adopter {
         if fleet.adoption().is_some() { PERIOD } else { IDLE_PERIOD }
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

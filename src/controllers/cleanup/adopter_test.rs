@@ -129,7 +129,7 @@ fn only_allowlisted_controllers_run_in_adopt_mode() {
     };
     let working: Vec<_> = crate::all(&parts)
         .iter()
-        .filter(|controller| controller.runs_in_adopt_mode())
+        .filter(|controller| controller.works_while_adopting())
         .map(|controller| controller.name())
         .collect();
     let expected =

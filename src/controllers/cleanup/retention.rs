@@ -34,7 +34,7 @@ impl Controller for Retention {
         &[EventKind::CommandQueued, EventKind::PoolPaused]
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

@@ -62,7 +62,7 @@ impl Controller for AlertSender {
         if self.failing { RETRY_INTERVAL } else { PERIOD }
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

@@ -79,7 +79,7 @@ impl Controller for Alerts {
         &[EventKind::NodeLost, EventKind::NodeFound]
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

@@ -219,7 +219,7 @@ impl Controller for CordonNotifier {
         &[EventKind::NodeCordoned, EventKind::NodeUncordoned, EventKind::NodeDrainRefused]
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

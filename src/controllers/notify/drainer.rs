@@ -231,7 +231,7 @@ impl Controller for Drainer {
         &[EventKind::NodeDraining]
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

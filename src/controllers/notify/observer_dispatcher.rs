@@ -168,7 +168,7 @@ impl Controller for ObserverDispatcher {
         ]
     }
 
-    fn runs_in_adopt_mode(&self) -> bool {
+    fn works_while_adopting(&self) -> bool {
         true
     }
 

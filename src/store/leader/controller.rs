@@ -1,4 +1,8 @@
-use std::time::Duration;
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState};
@@ -24,27 +28,31 @@ pub trait Controller: Send + 'static {
         &[]
     }
 
-    /// Returns more trigger events by name, in addition to
-    /// [`trigger_events`](Self::trigger_events).
+    /// Returns the names of the trigger events. By default, these are the names of
+    /// [`trigger_events`](Self::trigger_events), so that a wrapper can forward this method alone.
     #[deprecated(since = "0.3.0", note = "implement `trigger_events` instead")]
     fn wakes_on(&self) -> &'static [&'static str] {
-        &[]
+        intern(self.trigger_events().iter().map(|kind| kind.as_str()).collect())
     }
 
     /// Returns whether the controller also runs while a restored fleet is in adopt mode. Only
     /// controllers that never launch, terminate, quarantine or scale may do so. The default is
     /// `false`.
-    fn runs_in_adopt_mode(&self) -> bool {
-        #[allow(deprecated, reason = "existing controllers implement the released method")]
-        self.works_while_adopting()
-    }
-
-    /// The old name of [`runs_in_adopt_mode`](Self::runs_in_adopt_mode), which calls it by default.
-    #[deprecated(since = "0.3.0", note = "renamed to `runs_in_adopt_mode`")]
     fn works_while_adopting(&self) -> bool {
         false
     }
 
     /// Runs one reconciliation pass.
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report;
+}
+
+/// Returns a static copy of `names`. Each distinct list is allocated once.
+fn intern(names: Vec<&'static str>) -> &'static [&'static str] {
+    static LISTS: Mutex<BTreeSet<&'static [&'static str]>> = Mutex::new(BTreeSet::new());
+    let mut lists = LISTS.lock().unwrap_or_else(PoisonError::into_inner);
+    lists.get(&names[..]).copied().unwrap_or_else(|| {
+        let list = &*names.leak();
+        lists.insert(list);
+        list
+    })
 }

@@ -104,17 +104,13 @@ mod tests {
             &["node-lost"]
         }
 
-        fn works_while_adopting(&self) -> bool {
-            true
-        }
-
         async fn reconcile(&mut self, _: &LeaderSession) -> Report {
             Report::default()
         }
     }
 
     #[test]
-    fn deprecated_controller_methods_are_still_honored() {
+    fn deprecated_wakes_on_is_still_honored() {
         let mut triggers = EventTriggers::default();
         triggers.subscribe(&Legacy);
         let matches = |kind: &str| {
@@ -122,6 +118,5 @@ mod tests {
             triggers.triggers[0].matches(&event)
         };
         assert_eq!(["node-lost", "node-found", "pool-held"].map(matches), [true, true, false]);
-        assert!(Legacy.runs_in_adopt_mode());
     }
 }

@@ -114,7 +114,7 @@ async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report
         Some(_) => Some("paused: the fleet is in adopt mode".to_owned()),
         None => fleet.superseded(),
     };
-    if let Some(summary) = stopped.filter(|_| !controller.runs_in_adopt_mode()) {
+    if let Some(summary) = stopped.filter(|_| !controller.works_while_adopting()) {
         return Report { summary, ..Report::default() };
     }
     if let Err(error) = leader.settle().await {
