@@ -98,11 +98,11 @@ async fn health_event_history_survives_leader_failover() {
     assert_eq!((event.code, event.gpu_index, &*event.gpu_uuid), (63, 3, "GPU-3"));
     assert_eq!(event.timestamp.map(|at| at.seconds), Some(5));
     let explained = cli_output(&addresses, "explain node n").await;
-    for part in ["xid 63 of GPU 3 (GPU-3)", "row remapped", "5 health events remembered"] {
+    for part in ["xid 63 on GPU 3 (GPU-3)", "row remapped", "5 health events retained"] {
         assert!(explained.contains(part), "{part}: {explained}");
     }
     let shown = cli_output(&addresses, "get n").await;
-    assert!(shown.contains("xid 63 of GPU 3 (GPU-3), reported"), "{shown}");
+    assert!(shown.contains("xid 63 on GPU 3 (GPU-3), reported"), "{shown}");
     assert_eq!(count(&client, "health-rule-failed").await, 1);
     assert_eq!(count(&client, "health-rule-shadowed").await, 1);
     let status = cli_output(&addresses, "status").await;

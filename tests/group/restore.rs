@@ -280,13 +280,7 @@ async fn restored_fleet_adopts_machines_launched_after_the_snapshot() {
         "2 machines adopted; 1 unregistered agents are sending heartbeats (old-agent)",
     );
 
-    let forecast = navarch(&group, &["snapshot", "end-adoption", "--dry-run", "-o", "json"]).await;
-    assert_ends(&forecast, 0, "to_buy");
-    let forecast: Value = serde_json::from_str(&forecast.1).unwrap();
-    let pools = &forecast["pools"];
-    assert_eq!((&pools[0]["to_terminate"], &pools[0]["size"]), (&2.into(), &4.into()), "{pools}");
-    assert_eq!(pools[1]["to_buy"], 1, "{pools}");
-    assert_eq!(forecast["objections"], Value::Array(Vec::new()));
+    assert_forecast_of_ending_adopt_mode(&group).await;
     assert!(status(&client).await.unwrap().adopt_mode.is_some());
     assert_ends(&navarch(&group, &["snapshot", "end-adoption"]).await, 2, "--yes");
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
@@ -296,4 +290,14 @@ async fn restored_fleet_adopts_machines_launched_after_the_snapshot() {
     assert!(status(&client).await.unwrap().adopt_mode.is_none());
     let ended = navarch(&group, &["snapshot", "end-adoption", "--yes"]).await;
     assert_ends(&ended, 1, "not in adopt mode");
+}
+
+async fn assert_forecast_of_ending_adopt_mode(group: &Group) {
+    let forecast = navarch(group, &["snapshot", "end-adoption", "--dry-run", "-o", "json"]).await;
+    assert_ends(&forecast, 0, "to_buy");
+    let forecast: Value = serde_json::from_str(&forecast.1).unwrap();
+    let pools = &forecast["pools"];
+    assert_eq!((&pools[0]["to_terminate"], &pools[0]["size"]), (&2.into(), &4.into()), "{pools}");
+    assert_eq!(pools[1]["to_buy"], 1, "{pools}");
+    assert_eq!(forecast["objections"], Value::Array(Vec::new()));
 }

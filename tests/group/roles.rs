@@ -34,10 +34,10 @@ async fn roles_limit_actions_and_event_log_records_the_token_name() {
     for server in &servers {
         for (who, line, expected) in [
             ("vic", "list", "0 "),
-            ("vic", "breaker override fleet --open --reason x --for 1m", "vic is viewer"),
-            ("vic", "token list", "vic is viewer"),
+            ("vic", "breaker override fleet --open --reason x --for 1m", "vic has the role viewer"),
+            ("vic", "token list", "vic has the role viewer"),
             ("ola", "breaker override fleet --open --reason x --for 1m", "0 "),
-            ("ola", "token revoke vic", "ola is operator"),
+            ("ola", "token revoke vic", "ola has the role operator"),
             ("ada", "breaker reset fleet --reason x", "0 "),
         ] {
             let cli_output = cli_output_as(&file(who), server, line);

@@ -237,7 +237,7 @@ async fn ssh_setup_failures_are_explained_without_leaking_the_key() {
         ),
         ("refused", "no SSH session within 2 s (ssh_timeout): "),
         ("refused", "refuses the key "),
-        ("keyless", "none is not there; each replica may lead, and needs a copy of the key"),
+        ("keyless", "none does not exist; every replica needs a copy of the key"),
         ("open", "open has mode 0644, and ssh refuses a key that others may read; `chmod 600 "),
         (
             "fails",

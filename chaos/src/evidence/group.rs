@@ -18,7 +18,8 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(25);
 /// Timeout for all replicas to reach the same applied index.
 const SETTLE_LIMIT: Duration = Duration::from_secs(30);
-/// Number of state samples to take from a busy group. Samples that share an index are compared.
+/// Maximum number of state samples to take from a busy group. Samples that share an index are
+/// compared.
 const STATE_SAMPLES: usize = 40;
 
 /// Reads each replica's retained event log. All replicas must be serving.
@@ -58,7 +59,15 @@ pub async fn equal_states(
 pub async fn sample_states(host: &Host, group: &impl Members) -> Vec<AppliedState> {
     let mut seen = Vec::new();
     for _ in 0..STATE_SAMPLES {
-        seen.extend(states(group).await.into_iter().flatten());
+        let round: Vec<_> = states(group).await.into_iter().flatten().collect();
+        let is_same_index = round.windows(2).all(|pair| pair[0].index == pair[1].index);
+        let compares_all = is_same_index && round.len() == group.count();
+        seen.extend(round);
+        // Each sample hashes the whole state. The state grows under load, so needless samples slow
+        // down every later round.
+        if compares_all {
+            break;
+        }
         host.clock.sleep(Duration::from_millis(50)).await;
     }
     seen

@@ -116,7 +116,7 @@ mod tests {
             json,
             "{\"operation\":\"writes\",\"clients\":64,\"duration_s\":10.0,\"ok\":2,\"failed\":1,\
              \"errors\":{\"unavailable\":1},\"rate_per_s\":0.2,\
-             \"latency_ms\":{\"p50\":2.015,\"p90\":4.0,\"p99\":4.0,\"max\":4.0}}"
+             \"latency_ms\":{\"p50\":2.007,\"p90\":4.0,\"p99\":4.0,\"max\":4.0}}"
         );
         assert_eq!(measure.call_counts(), (2, 1));
         assert_eq!(measure.examples()["unavailable"], "no leader");

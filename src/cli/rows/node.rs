@@ -116,7 +116,7 @@ fn health(status: HealthStatus) -> Cell {
     Cell::styled(short(status.as_str_name(), "HEALTH_STATUS"), style)
 }
 
-/// Formats the event that decided a node's health, such as `xid 79 of GPU 3 (GPU-1), reported
+/// Formats the event that decided a node's health, such as `xid 79 on GPU 3 (GPU-1), reported
 /// 2026-01-01T00:00:00Z: fallen off the bus`.
 fn event_line(event: &DecidingEvent) -> String {
     let kind = short(event.event_type().as_str_name(), "HEALTH_EVENT_TYPE");
@@ -130,7 +130,7 @@ fn event_line(event: &DecidingEvent) -> String {
         "" => String::new(),
         message => format!(": {message}"),
     };
-    format!("{kind}{code} of GPU {}{uuid}{at}{message}", event.gpu_index)
+    format!("{kind}{code} on GPU {}{uuid}{at}{message}", event.gpu_index)
 }
 
 fn gpu_line(gpu: &GpuInfo) -> String {

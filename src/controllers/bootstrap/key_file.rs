@@ -98,7 +98,11 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
         let message = |name: &str| fault(&path(name)).unwrap_or_default();
-        assert!(message("none").contains("none is not there; each replica"), "{}", message("none"));
+        assert!(
+            message("none").contains("none does not exist; every replica"),
+            "{}",
+            message("none")
+        );
         assert!(fault(folder.path()).unwrap().contains("cannot be read (Is a directory"));
         fs::write(path("text"), "hello").unwrap();
         fs::set_permissions(path("text"), fs::Permissions::from_mode(0o640)).unwrap();

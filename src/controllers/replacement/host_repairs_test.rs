@@ -71,7 +71,7 @@ async fn host_is_reported_when_restart_does_not_recover_it() {
     pass(&world);
     drain(&world, RepairAction::RepairHost);
     pass(&world);
-    assert!(reports(&world)[0].description.contains("silent"));
+    assert!(reports(&world)[0].description.contains("sends no heartbeats"));
 }
 
 /// A reservation would otherwise keep returning the same broken host.

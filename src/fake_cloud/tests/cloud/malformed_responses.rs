@@ -72,7 +72,7 @@ async fn provider_reads_reject_or_skip_malformed_responses() {
     let foreign = r#"{"instances":[{"id":"x","state":"running","labels":{"navarch.pool":"q"}}]}"#;
     let server = Canned::start(answer("200 OK", "", machine)).await;
     let wrong = provider(&server.url()).get("mine").await.unwrap_err();
-    assert!(wrong.to_string().contains(r#"about "other""#), "{wrong}");
+    assert!(wrong.to_string().contains(r#"is for "other""#), "{wrong}");
     let server = Canned::start(answer("200 OK", "", endless)).await;
     let wrong = provider(&server.url()).list((labels::POOL, "p")).await.unwrap_err();
     assert!(wrong.to_string().contains("does not end"), "{wrong}");
