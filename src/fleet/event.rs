@@ -106,8 +106,6 @@ event_kinds! {
     InstanceRequested = "instance-requested";
     /// A provider launched a machine.
     InstanceBought = "instance-bought";
-    /// A provider reported a machine as running, and its agent had not registered yet.
-    InstanceBooted = "instance-booted";
     /// An instance's node registered.
     InstanceRunning = "instance-running";
     /// A launch request or a machine failed.
@@ -197,6 +195,8 @@ event_kinds! {
     SpareActivated = "spare-activated";
     /// An instance moved between two pools that share spares.
     InstanceMoved = "instance-moved";
+    /// A provider reported a machine as running, and its agent had not registered yet.
+    InstanceBooted = "instance-booted";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.
