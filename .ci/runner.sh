@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2034
 # Runs the steps of .ci/run, and prints the summary. A step reports a check that it cannot run with a line that contains
 # "SKIPPED: ". Such a check never counts as passed.
 
@@ -17,7 +17,7 @@ done
 allowed_skips='they need --long|Docker|docker compose|/dev/kmsg|requires root|allows no namespaces|strace is not permitted'
 max_parallel=3
 results=$(mktemp -d)
-touch "$results/steps" "$results/skips"
+touch "$results"/{start,steps,skips,background}
 waiting_for=$from finished='' started=0
 trap 'wait; rm -rf "$results"' EXIT
 
@@ -55,17 +55,30 @@ step() {
     if is_selected "$1"; then run_step "$@"; fi
 }
 
-# Starts a step in the background. Its output is printed when it ends.
-parallel_step() {
-    is_selected "$1" || return 0
-    while [ "$(jobs -pr | wc -l)" -ge $max_parallel ]; do wait -n; done
-    {
-        run_step "$@" >"$results/$started.out"
-        flock "$results/output.lock" cat "$results/$started.out"
-    } &
+# Runs a step and prints its output only when it ends, so that the output of concurrent steps is not mixed.
+run_buffered() {
+    run_step "$@" >"$results/$started.out"
+    flock "$results/output.lock" cat "$results/$started.out"
 }
 
-wait_for_steps() { wait; }
+# Waits until at most $1 parallel steps are running.
+wait_for_steps() {
+    while [ "$(jobs -pr | grep -cvxFf "$results/background")" -gt "${1:-0}" ]; do sleep 0.2; done
+}
+
+# Starts a step when fewer than $max_parallel parallel steps are running.
+parallel_step() {
+    is_selected "$1" || return 0
+    wait_for_steps $((max_parallel - 1))
+    run_buffered "$@" &
+}
+
+# Starts a step at the lowest priority, to use the CPU while other steps wait. `wait_for_steps` ignores it.
+background_step() {
+    is_selected "$1" || return 0
+    { renice -n 19 -p "$BASHPID" >/dev/null; run_buffered "$@"; } &
+    echo $! >>"$results/background"
+}
 
 # Ends the run if step $1 has failed.
 stop_if_failed() {
@@ -73,13 +86,12 @@ stop_if_failed() {
 }
 
 print_slowest_tests() {
-    local report=target/nextest/default/junit.xml
-    [ "$report" -nt "$results/start" ] || return 0
-    printf '\nSlowest tests (seconds)\n'
-    sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([0-9]*\).*/\3 \2 \1/p' "$report" |
+    local reports=(target/nextest/{waiting,computing}/junit.xml)
+    [ "${reports[0]}" -nt "$results/start" ] || return 0
+    printf '\nSlowest tests (seconds, including the time that low-priority tests wait for the CPU)\n'
+    sed -n 's/.*<testcase name="\([^"]*\)" classname="\([^"]*\)".* time="\([0-9]*\).*/\3 \2 \1/p' "${reports[@]}" |
         sort -rn | sed -n 1,20p | xargs printf '%6s  %s %s\n'
 }
-touch "$results/start"
 
 finish() {
     wait

@@ -8,4 +8,4 @@ digest() { sha256sum | cut -c1-12; }
 
 # Arguments for cargo when it builds another commit in this clone's build folder. The different profile gives that commit's
 # crates their own artifacts, while third-party libraries, which have no debug information anyway, are still shared.
-separate_artifacts=(--config profile.dev.debug=false)
+separate_artifacts=(--config 'profile.dev.debug="line-directives-only"')

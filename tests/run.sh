@@ -11,14 +11,22 @@ if ! command -v cargo-nextest >/dev/null; then
     exec cargo test --workspace --no-fail-fast "$@"
 fi
 
-NAVARCH_SKIP_LOG=$(mktemp)
-export NAVARCH_SKIP_LOG
-trap 'rm -f "$NAVARCH_SKIP_LOG"' EXIT
+scratch=$(mktemp -d)
+trap 'jobs -pr | xargs -r kill; rm -rf "$scratch"' EXIT
+export NAVARCH_SKIP_LOG=$scratch/skips
+touch "$NAVARCH_SKIP_LOG"
 status=0
-cargo nextest run --workspace --config-file tests/nextest.toml "$@" || status=1
-if [ $# -eq 0 ]; then
+nextest=(cargo nextest run --workspace --config-file tests/nextest.toml)
+if [ $# -gt 0 ]; then
+    "${nextest[@]}" "$@" || status=1
+else
+    cargo test --quiet --workspace --no-run || exit
+    nice -n 19 "${nextest[@]}" --profile computing >"$scratch/computing" 2>&1 &
+    "${nextest[@]}" --profile waiting || status=1
     cargo test --quiet --workspace --test 'embedded-*' || status=1
     cargo test --quiet --workspace --no-fail-fast --doc || status=1
+    wait $! || status=1
+    cat "$scratch/computing"
 fi
 cat "$NAVARCH_SKIP_LOG"
 exit $status

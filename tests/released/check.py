@@ -26,11 +26,11 @@ from running import (
     Running,
     alone,
     call,
+    exhaust_capacity,
     first_line,
     group,
     records,
     report,
-    exhaust_capacity,
     series,
     unpack,
 )

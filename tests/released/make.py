@@ -31,11 +31,11 @@ from running import (
     Running,
     alone,
     call,
+    exhaust_capacity,
     group,
     pack,
     records,
     report,
-    exhaust_capacity,
     series,
 )
 
