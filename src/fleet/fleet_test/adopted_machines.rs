@@ -1,5 +1,5 @@
-//! Machines that may already have work when they get a record: adopted by an operator, or found
-//! after a restore.
+//! Tests of machines that may already be running jobs when Navarch records them: machines that an
+//! operator adopts, and machines found after a restore.
 
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -68,7 +68,7 @@ fn assert_refused(fleet: &mut Fleet, proposal: AdoptMachine, part: &str) {
 }
 
 #[test]
-fn adoption_creates_no_surplus_and_no_new_vacancy() {
+fn adopting_a_machine_leaves_pool_neither_above_target_nor_further_below_it() {
     // The columns are spares, target, machines, and the expected target after adoption.
     let table =
         [(0, 0, 0, 1), (0, 2, 2, 3), (0, 3, 1, 3), (1, 2, 3, 3), (1, 2, 2, 3), (2, 2, 1, 2)];
@@ -90,7 +90,7 @@ fn adoption_creates_no_surplus_and_no_new_vacancy() {
 }
 
 #[test]
-fn adoption_keeps_pause_and_hold_and_starts_the_scale_down_cooldown() {
+fn adopting_a_machine_keeps_pool_pause_and_hold_and_starts_scale_down_cooldown() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     let (pool, hold_until_ms) = ("a".to_owned(), fleet.now_ms + 9_000);
     let hold = ScalePool { pool: pool.clone(), target: 1, hold_until_ms, ..ScalePool::default() };
@@ -106,7 +106,7 @@ fn adoption_keeps_pause_and_hold_and_starts_the_scale_down_cooldown() {
 }
 
 #[test]
-fn adoption_by_an_operator_needs_level_2() {
+fn machine_adoption_by_an_operator_requires_feature_level_2() {
     assert_eq!(required_level(&adopt("own")), 2);
     let mut fleet = fleet_of(1, pool_spec("a", 0, 4), 0, 0);
     fleet.accept(register_plain("own"));
@@ -125,7 +125,7 @@ fn pool_without_room_refuses_adoption() {
 }
 
 #[test]
-fn machine_with_a_record_under_any_provider_is_refused() {
+fn adoption_is_refused_if_machine_is_already_an_instance_of_any_provider() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 2, 1);
     fleet.accept(launch_request("booting", "a"));
     fleet.accept(launch_result("booting", "m9"));
@@ -138,7 +138,7 @@ fn machine_with_a_record_under_any_provider_is_refused() {
 }
 
 #[test]
-fn machine_that_its_pool_would_replace_is_refused() {
+fn adoption_is_refused_for_unregistered_lost_unhealthy_or_draining_node() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 0, 0);
     for node in ["lost", "ill", "draining"] {
         fleet.accept(register_plain(node));
@@ -164,7 +164,7 @@ fn machine_that_its_pool_would_replace_is_refused() {
 }
 
 #[test]
-fn machine_with_a_quarantined_gpu_is_refused() {
+fn adoption_is_refused_for_machine_with_a_quarantined_gpu() {
     let mut fleet = fleet_of(2, pool_spec("a", 0, 4), 1, 1);
     fail_for_node(&mut fleet, "i0", FailureKind::NodeUnhealthy);
     fleet.accept(super::instances::terminate("i0"));
@@ -174,7 +174,7 @@ fn machine_with_a_quarantined_gpu_is_refused() {
 }
 
 #[test]
-fn adopted_machine_gets_no_preflight_and_is_no_failed_launch() {
+fn adopted_machine_skips_preflight_and_its_failure_is_not_a_launch_failure() {
     let mut fleet = fleet_of(2, with_preflight(), 0, 0);
     fleet.accept(register_plain("own"));
     fleet.accept(adopt("own"));

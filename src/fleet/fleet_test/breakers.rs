@@ -71,7 +71,7 @@ fn loss(fleet: &Fleet) -> DeclareLost {
 
 /// Apply must check the breaker, because a proposal may have been planned before it opened.
 #[test]
-fn an_open_breaker_stops_losses_and_replacements_in_apply() {
+fn state_machine_rejects_node_loss_and_replacement_while_a_breaker_is_open() {
     for (scope, name) in [
         (BreakerScope::Fleet, ""),
         (BreakerScope::Pool, "a"),
@@ -102,8 +102,8 @@ fn an_open_breaker_stops_losses_and_replacements_in_apply() {
     }
 }
 
-/// If all machines have terminated, no heartbeat can close the breaker, so it must not block this
-/// failure.
+/// If all machines have terminated, no heartbeat can close the breaker, so the breaker must not
+/// block marking their instances as failed.
 #[test]
 fn open_breaker_allows_failing_a_confirmed_terminated_machine() {
     let mut fleet = fleet_with_machine();
@@ -128,7 +128,7 @@ fn open_breaker_does_not_affect_other_pools_or_zones() {
 }
 
 #[test]
-fn breaker_update_with_an_old_revision_is_stale() {
+fn breaker_update_with_an_old_revision_is_rejected_as_stale() {
     let mut fleet = fleet_with_node();
     let events = fleet.state.last_event_index();
     let open = record(&fleet, BreakerScope::Pool, "a", true);
@@ -195,7 +195,7 @@ fn breaker_override_requires_valid_scope_duration_and_reason() {
 }
 
 #[test]
-fn declare_lost_from_an_earlier_session_is_fenced() {
+fn node_loss_proposal_from_an_earlier_leader_session_is_rejected() {
     let mut fleet = fleet_with_node();
     let session = fleet.state.session().id.0;
     let lost = Kind::DeclareLost(declare_lost(&fleet));

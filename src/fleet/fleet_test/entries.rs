@@ -13,7 +13,7 @@ fn cordon(node: &str) -> Kind {
 }
 
 #[test]
-fn log_time_is_monotonic() {
+fn replicated_clock_never_moves_backward() {
     let mut fleet = Fleet::configured();
     fleet.advance(1000);
     fleet.accept(register_plain("n"));
@@ -26,7 +26,7 @@ fn log_time_is_monotonic() {
 }
 
 #[test]
-fn session_opens_at_majority_time_not_the_leaders_clock() {
+fn new_leader_session_takes_its_time_from_the_majority_not_the_leaders_clock() {
     let mut fleet = Fleet::configured();
     fleet.now_ms = START_MS + 3_600_000;
     let opening = OpenSession { wall_clock_ms: START_MS + 5, ..OpenSession::default() };
@@ -37,7 +37,7 @@ fn session_opens_at_majority_time_not_the_leaders_clock() {
 }
 
 #[test]
-fn proposal_from_another_session_is_fenced() {
+fn proposal_from_another_leader_session_is_rejected() {
     let mut fleet = Fleet::configured();
     fleet.accept(register_plain("n"));
     let old = fleet.state.session().id.0;
@@ -91,7 +91,7 @@ fn retried_request_returns_the_stored_outcome() {
 
 /// A delayed duplicate must not succeed after the client has received a rejection.
 #[test]
-fn rejection_is_replayed_on_retry_unless_stale() {
+fn retried_request_returns_stored_rejection_but_stale_rejection_is_reevaluated() {
     let mut fleet = Fleet::configured();
     let forget = || Kind::ForgetNode(ForgetNode { node_id: "n".to_owned() });
     let first = fleet.apply_request("id-1", 1, forget());

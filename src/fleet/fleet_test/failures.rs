@@ -130,7 +130,7 @@ fn launch_rejections_start_backoff_and_a_burst_counts_once() {
 }
 
 #[test]
-fn failed_launch_unlinks_node_and_vanished_machine_terminates_it() {
+fn launch_timeout_unlinks_the_node_and_vanished_machine_marks_its_node_terminated() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(register(node_request("m1", &[("navarch.instance", "i1")]), ""));

@@ -103,8 +103,8 @@ fn node_registered_before_the_launch_response_joins_its_instance() {
     fleet.accept(launch_result("i1", "m1"));
     assert_eq!(instance_of(&fleet, "m1").as_deref(), Some("i1"));
     assert_eq!(state_of(&fleet, "i1"), InstanceState::Running);
-    // A node with the instance label joins immediately, and the instance runs once the launch
-    // confirms it.
+    // A node that has the instance label is linked to the instance immediately. The instance
+    // becomes running once the provider confirms the launch.
     fleet.accept(launch_request("i2", "a"));
     fleet.accept(register(node_request("m2", &[("navarch.instance", "i2")]), ""));
     assert_eq!(instance_of(&fleet, "m2").as_deref(), Some("i2"));
@@ -154,7 +154,7 @@ fn second_node_or_node_of_another_provider_does_not_join_instance() {
 }
 
 #[test]
-fn instance_label_can_change_the_join_only_until_launch_is_recorded() {
+fn node_label_can_relink_node_to_another_instance_only_until_launch_is_recorded() {
     let mut fleet = Fleet::configured();
     fleet.accept(launch_request("i1", "a"));
     fleet.accept(launch_request("i2", "b"));
@@ -243,7 +243,8 @@ fn invalid_launch_requests_are_rejected() {
     assert_eq!(fleet.state.pool("a").unwrap().choices, 1);
 }
 
-/// The instance's revision does not change when its node recovers, so apply must check the node.
+/// The instance's revision does not change when its node recovers, so the state machine must also
+/// check the node's health.
 #[test]
 fn failing_an_instance_whose_node_is_healthy_is_rejected_as_stale() {
     let mut fleet = Fleet::configured();

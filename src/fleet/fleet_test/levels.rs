@@ -3,8 +3,8 @@
 use navarch_proto::{
     api::DecidingEvent,
     fleet::{
-        ApplyFleetSpec, CordonNode, DrainNode, FleetSpec, PausePool, RecordBoot, RecordVerdict,
-        RejectionCode, ScalePool, SetLevel, Settings, proposal::Kind,
+        ApplyFleetSpec, CordonNode, DrainNode, FleetSpec, PausePool, RecordBoot, RecordPoolMetrics,
+        RecordVerdict, RejectionCode, ScalePool, SetLevel, Settings, proposal::Kind,
     },
 };
 use prost::Message as _;
@@ -22,7 +22,7 @@ fn pause(until_ms: u64) -> Kind {
 }
 
 #[test]
-fn level_increases_by_one_and_never_decreases() {
+fn feature_level_increases_by_one_and_never_decreases() {
     let mut fleet = Fleet::configured();
     assert_eq!(fleet.state.level(), 0);
     fleet.accept(raise(1));
@@ -33,7 +33,7 @@ fn level_increases_by_one_and_never_decreases() {
 }
 
 #[test]
-fn unsupported_level_is_an_apply_fault() {
+fn applying_an_unsupported_feature_level_returns_a_fault() {
     let mut fleet = Fleet::configured();
     let envelope = fleet.envelope(raise(HIGHEST_LEVEL + 1));
     let applied = fleet.state.apply(fleet.index, &envelope.encode_to_vec());
@@ -145,4 +145,18 @@ fn boot_timeout_and_boot_records_require_level_2() {
         [apply, Kind::RecordBoot(RecordBoot::default())].map(|kind| required_level(&kind)),
         [2, 2]
     );
+}
+
+#[test]
+fn rejection_keeps_its_released_wording_until_level_2() {
+    let mut fleet = Fleet::configured();
+    let report = RecordPoolMetrics { pool: "a".to_owned(), ..RecordPoolMetrics::default() };
+    let released =
+        "the report on pool a holds no figure; give pending_jobs, queue_depth or utilization";
+    let current =
+        "the report for pool a contains no metrics; set pending_jobs, queue_depth or utilization";
+    for (level, expected) in [(1, released), (2, current)] {
+        fleet.accept(raise(level));
+        assert_eq!(fleet.rejection(Kind::RecordPoolMetrics(report.clone())).message, expected);
+    }
 }

@@ -21,7 +21,7 @@ fn digest(at_ms: u64, numbers: &[u32], ages_ms: &[u32], utilization: &[u8]) -> K
 }
 
 #[test]
-fn digest_only_advances_last_seen_of_known_nodes() {
+fn heartbeat_digest_moves_last_seen_only_forward_and_ignores_unknown_nodes() {
     let mut fleet = fleet_with_node();
     let seen = |fleet: &Fleet| {
         let seen = fleet.state.last_seen(crate::NodeNumber(1))?;
@@ -49,7 +49,7 @@ fn digest_only_advances_last_seen_of_known_nodes() {
 }
 
 #[test]
-fn declare_lost_is_stale_after_a_heartbeat_or_node_change() {
+fn node_loss_proposal_is_rejected_as_stale_after_a_heartbeat_or_node_change() {
     let mut fleet = fleet_with_node();
     let planned = declare_lost(&fleet);
     fleet.accept(digest(START_MS, &[1], &[0], &[]));

@@ -126,7 +126,7 @@ fn retried_health_report_counts_once() {
 }
 
 #[test]
-fn verdict_for_old_policy_or_node_incarnation_is_stale() {
+fn verdict_for_old_policy_or_earlier_node_registration_is_rejected_as_stale() {
     let mut fleet = fleet_with_node();
     let healthy = verdict("n", HealthStatus::Healthy, HealthStatus::Healthy);
     let old_policy = RecordVerdict { policy_revision: 1, ..healthy.clone() };

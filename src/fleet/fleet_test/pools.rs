@@ -1,4 +1,4 @@
-//! Pools and the fleet's configuration.
+//! Tests of pools and the fleet configuration.
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, FleetSpec, HoldPool, PoolSpec, ProviderSpec, RejectionCode, ScalePool,
@@ -102,7 +102,7 @@ fn repeated_pool_hold_and_release_are_logged_once() {
 }
 
 #[test]
-fn only_if_unset_applies_only_the_first_configuration() {
+fn configuration_marked_only_if_unset_is_rejected_once_a_configuration_exists() {
     let mut fleet = Fleet::empty();
     let seed = || {
         let spec = Some(spec());

@@ -132,7 +132,7 @@ fn adding_a_retiring_pool_back_cancels_its_removal() {
 }
 
 #[test]
-fn retirement_clears_an_existing_pause_but_allows_a_new_one() {
+fn starting_pool_removal_clears_an_existing_pause_but_allows_a_new_pause() {
     let mut fleet = with_machine();
     fleet.accept(pause(true));
     fleet.accept(forced(without_b()));
@@ -142,7 +142,7 @@ fn retirement_clears_an_existing_pause_but_allows_a_new_one() {
 }
 
 #[test]
-fn retirement_cancels_pending_replacements() {
+fn starting_pool_removal_cancels_pending_replacements() {
     let mut fleet = with_machine();
     let Kind::RequestInstance(plain) = launch_request("i2", "b") else { unreachable!() };
     let replaces = "i1".to_owned();

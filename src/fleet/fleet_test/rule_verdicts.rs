@@ -96,7 +96,8 @@ fn clearing_a_rule_cancels_its_drains_but_keeps_operator_actions() {
     fleet.accept(cordon("n0"));
     fleet.accept(drain("n1", true));
     fleet.accept(drain("n2", false));
-    // An operator's cordon outlasts a later drain for a verdict, even a finished drain.
+    // An operator's cordon remains after a later drain that an unhealthy verdict started, even if
+    // that drain finished.
     for step in [cordon("n4"), drain("n4", true), drained("n4")] {
         fleet.accept(step);
     }
@@ -181,9 +182,10 @@ fn verdict_stays_active_until_every_matching_rule_is_cleared() {
     fleet.check_indexes();
 }
 
-/// Otherwise later reports would count toward replacing the node for a cleared verdict.
+/// If the unhealthy event were not cleared too, later health reports would count toward replacing
+/// the node for a verdict that was already cleared.
 #[test]
-fn clearing_the_only_event_finding_resets_unhealthy_report_count() {
+fn clearing_the_rule_of_the_only_unhealthy_event_resets_unhealthy_report_count() {
     let mut fleet = unhealthy_fleet();
     let report = |checks, events, rule: &str, deciding_event| {
         let rule = rule.to_owned();
@@ -204,7 +206,7 @@ fn clearing_the_only_event_finding_resets_unhealthy_report_count() {
 }
 
 #[test]
-fn drain_for_verdict_is_stale_without_an_unhealthy_verdict() {
+fn health_triggered_drain_is_rejected_as_stale_if_node_has_no_unhealthy_verdict() {
     let mut fleet = unhealthy_fleet();
     let node_id = "n4".to_owned();
     let drain = DrainNode { node_id, for_verdict: true, ..DrainNode::default() };

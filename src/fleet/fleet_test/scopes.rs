@@ -43,7 +43,7 @@ fn fleet() -> (Fleet, Scope) {
 }
 
 #[test]
-fn scoped_view_hides_other_pools() {
+fn pool_scoped_view_of_the_fleet_hides_other_pools() {
     let (fleet, scope) = fleet();
     let within = fleet.state.within(&scope);
     let nodes: Vec<_> = within.nodes().map(|node| node.id.as_str()).collect();
@@ -145,7 +145,7 @@ fn scoped_view_hides_backoffs_caused_by_other_pools() {
 }
 
 #[test]
-fn scoped_admin_token_or_too_many_pools_is_invalid() {
+fn token_is_rejected_if_it_is_a_pool_scoped_admin_token_or_lists_too_many_pools() {
     let mut fleet = Fleet::configured();
     fleet.accept(Kind::SetLevel(SetLevel { level: 1 }));
     assert_eq!(fleet.reject(token(3, &["a"])), RejectionCode::Invalid);

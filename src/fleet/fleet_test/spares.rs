@@ -127,7 +127,7 @@ proptest! {
     })]
 
     #[test]
-    fn spare_is_activated_once_and_only_for_a_vacancy(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
+    fn spare_node_is_activated_once_and_only_to_fill_a_missing_pool_slot(steps in prop::collection::vec((0..20_u8, 0..9_u32, 0..2_usize), 1..120)) {
         let mut fleet = fleet();
         for kind in steps.into_iter().flat_map(step) {
             fleet.advance(60_000);
@@ -141,7 +141,7 @@ proptest! {
 }
 
 #[test]
-fn shared_spare_is_exchanged_for_the_failed_machine() {
+fn failed_node_becomes_a_spare_after_a_spare_from_another_pool_replaces_it() {
     let mut fleet = fleet();
     fleet.accept(fail("m4"));
     fleet.accept(activate("m2", "b"));

@@ -39,7 +39,7 @@ fn two_nodes() -> Fleet {
 }
 
 #[test]
-fn history_deduplicates_events_and_rejects_stale_history_revisions() {
+fn health_history_deduplicates_events_and_rejects_verdicts_based_on_an_old_revision() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1), xid(1), xid(2)])));
     fleet.advance(1_000);
@@ -59,7 +59,8 @@ fn history_deduplicates_events_and_rejects_stale_history_revisions() {
     assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen - 1))), RejectionCode::Stale);
     fleet.accept(Kind::RecordVerdict(at_revision(seen)));
     assert_eq!(fleet.reject(Kind::RecordVerdict(at_revision(seen))), RejectionCode::Stale);
-    // A verdict that used no windowed rule has no history revision and is never stale.
+    // A verdict from rules that did not query the event history has no history revision, so a
+    // change to the history cannot make it stale.
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(5)])));
     // A report with no new events leaves the revision unchanged.
     let seen = fleet.state.history("n").unwrap().revision;
