@@ -136,7 +136,7 @@ fn invalid_scenario_exits_with_code_2_and_shows_position() {
 }
 
 #[test]
-fn live_mode_rejects_long_scenario_without_longest_flag() {
+fn live_mode_rejects_a_24_hour_scenario_unless_the_duration_limit_is_raised() {
     let output = navarch(&["sim", "run", "live-smoke", "scheduled-day", "--live"]);
     let error = text(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{error}");
@@ -222,7 +222,7 @@ fn failures(rate: u32) -> String {
 }
 
 #[test]
-fn compared_strategies_see_same_failures_and_spares_wait_least() {
+fn compared_recovery_strategies_see_same_failures_and_spares_cut_waiting_time() {
     let compared = training("240h", &format!("{}spares: 2", failures(50)), &["--compare"]);
     let [by_hand, replacement, repair, spares] = &compared["runs"].as_array().unwrap()[..] else {
         panic!("{compared}")

@@ -54,7 +54,8 @@ pub enum StoreError {
     },
     /// The directory belongs to another replica of the group.
     #[error(
-        "data directory {} belongs to replica {found}, this is replica {expected}: give each replica its own directory",
+        "data directory {} belongs to replica {found}, but this is replica {expected}: give each \
+         replica its own directory",
         directory.display()
     )]
     OtherReplica {
@@ -67,8 +68,8 @@ pub enum StoreError {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "data directory {} belongs to cluster {found}, this replica belongs to cluster {expected}: give it another \
-         directory",
+        "data directory {} belongs to cluster {found}, but this replica belongs to cluster \
+         {expected}: use another directory",
         directory.display()
     )]
     OtherCluster {

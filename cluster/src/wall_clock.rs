@@ -11,9 +11,9 @@ const MAX_SKEW_MS: u64 = 10_000;
 const TIE_BREAK_WAIT: Duration = Duration::from_millis(300);
 
 /// Returns the lower median of the wall clocks of a majority of voters, in milliseconds since the
-/// Unix epoch, so that one jumping clock has no effect.
+/// Unix epoch, so that a single wrong clock has no effect.
 ///
-/// If the clocks disagree, the remaining voters are included to break the tie. Otherwise a group
+/// If those clocks disagree, the remaining voters are included to break the tie. Otherwise, a group
 /// formed by a replica whose clock is a year behind would start in the past, and all its tokens
 /// would expire under the next leader.
 pub(crate) async fn majority_wall_clock(

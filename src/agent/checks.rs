@@ -111,10 +111,13 @@ fn driver(
         Ok(gpus) if gpus.is_empty() && expected == 0 => {
             (HealthStatus::Healthy, "no GPUs, none expected".to_owned())
         }
-        Ok(gpus) if gpus.is_empty() => {
-            (HealthStatus::Unhealthy, format!("no driver for {expected} expected GPUs"))
+        Ok(gpus) if gpus.is_empty() => (
+            HealthStatus::Unhealthy,
+            format!("no GPU driver found, but {expected} GPUs are expected"),
+        ),
+        Ok(gpus) => {
+            (HealthStatus::Healthy, format!("{source} reports metrics for {} GPUs", gpus.len()))
         }
-        Ok(gpus) => (HealthStatus::Healthy, format!("{source} responds for {} GPUs", gpus.len())),
         Err(error) => (HealthStatus::Unhealthy, error.to_string()),
     }
 }

@@ -131,7 +131,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(30);
 
     #[tokio::test]
-    async fn outcome_contains_stdout_stderr_and_exit_status() {
+    async fn diagnostic_result_contains_stdout_stderr_and_exit_status() {
         let good = shell("echo fine; echo note >&2", LONG).await;
         assert_eq!((good.succeeded, &*good.output, &*good.error), (true, "fine\n", "note\n"));
         let bad = shell("echo trouble >&2; exit 3", LONG).await;

@@ -219,7 +219,7 @@ fn peak(arrivals: &[Instant], from: Instant) -> f64 {
 /// Heartbeats that waited for a leader arrive together with those of the next second, which doubles
 /// the rate. The threshold leaves room for random variation.
 #[tokio::test(flavor = "current_thread")]
-async fn heartbeat_rate_after_outage_peaks_at_about_double() {
+async fn heartbeat_rate_after_outage_peaks_below_three_times_the_normal_rate() {
     let origin = Clock::fake(FakeClock::new(0)).now();
     for outage_ms in [700, 15_000, 45_000] {
         let begin = Duration::from_secs(25);

@@ -63,7 +63,7 @@ pub fn never_answered(replica: &ReplicaInfo) -> bool {
 
 /// Sets the state of each replica that has none.
 pub(crate) fn set_states(group: &mut ListReplicasResponse, contact_limit: Duration) {
-    // The distance is measured from the commit index, so that writes in flight do not count.
+    // A replica's lag is measured from the commit index, so that uncommitted writes do not count.
     let voters = group.replicas.iter().filter(|replica| replica.voter);
     let mut indexes: Vec<u64> = voters.map(|replica| replica.applied_index).collect();
     indexes.sort_unstable_by(|one, other| other.cmp(one));
@@ -126,7 +126,7 @@ impl<'a> Redundancy<'a> {
         self.is_from_leader().then(|| self.names(ReplicaState::Live).len())
     }
 
-    /// Returns how many voters answer the leader, up to date or not.
+    /// Returns how many voters respond to the leader, including voters that are behind.
     pub fn reachable(self) -> Option<usize> {
         Some(self.live()? + self.names(ReplicaState::Behind).len())
     }
@@ -234,7 +234,7 @@ mod tests {
     const NO_DATA: Progress = (None, 0);
     const BEHIND: Progress = (Some(80), 2_000);
 
-    /// Returns the response of the leader r1, without states.
+    /// Builds a `ListReplicas` response as sent by leader r1, with the replica states left unset.
     fn group(voters: &[Progress], learners: &[Progress]) -> ListReplicasResponse {
         let all = voters.iter().map(|one| (true, one));
         let all = all.chain(learners.iter().map(|one| (false, one)));

@@ -86,8 +86,10 @@ impl BreakerCommand {
                 let answer = invocation.call::<ResetBreaker>(&what, request).await?;
                 let breaker = require_breaker(answer.breaker, &what)?;
                 let state = if breaker.open { "open" } else { "closed" };
-                let text =
-                    format!("the breaker of {} is automatic again: {state}", target.describe());
+                let text = format!(
+                    "the override on the breaker of {} is removed; the breaker is {state}",
+                    target.describe()
+                );
                 print_result(&text, &breaker, invocation)
             }
         }

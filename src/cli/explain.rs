@@ -64,8 +64,8 @@ fn text(explained: &api::ExplainResponse) -> String {
     lines.extend(pairs(&explained.findings));
     if !explained.inputs.is_empty() {
         let replay = match explained.reproduced {
-            Some(true) => "replaying them gives the same decision",
-            Some(false) => "the strategy has changed and would now decide differently",
+            Some(true) => "replaying these inputs gives the same decision",
+            Some(false) => "the autoscaling strategy has changed and would now decide differently",
             None => "not replayed by this replica",
         };
         lines.push(String::new());

@@ -56,7 +56,10 @@ impl GetArguments {
             (Some(name), Some(one)) => [one, &[name.as_str()]].concat(),
             (Some(_), None) => {
                 let list = named.list.join(" ");
-                let message = format!("{} cannot be shown by name", named.names[0]);
+                let message = format!(
+                    "resources of type {} cannot be shown individually by name",
+                    named.names[0]
+                );
                 return Err(
                     Failure::usage(message).help(format!("run `navarch {list}` to list them"))
                 );

@@ -43,11 +43,13 @@ impl Overview {
             Outlook::Tolerates(_) | Outlook::Unknown => return Ok(()),
             Outlook::NoMajority => (
                 redundancy.to_string(),
-                "start the replicas that are down; the runbook has a section for a lost majority",
+                "start the replicas that are down; see \"The majority is lost\" in \
+                 docs/runbook.md",
             ),
             Outlook::NoLeader => (
                 "the replica that responded knows no leader, so writes through it fail".to_owned(),
-                "query the other replicas, and start those that are down; the runbook has a section for a lost majority",
+                "query the other replicas, and start those that are down; see \"The majority is \
+                 lost\" in docs/runbook.md",
             ),
         };
         Err(Failure::new(FailureKind::Unreachable, message).help(help))
@@ -203,8 +205,8 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     let named = &fleet.single_replica_node_ids;
     let more = if count as usize > named.len() { ", ..." } else { "" };
     let text = format!(
-        "{count} are configured with only one replica and disconnect if it fails ({}{more}); \
-         give them the addresses of all replicas, or a DNS name that resolves to all",
+        "{count} agents are configured with only one replica and disconnect if it fails \
+         ({}{more}); give them the addresses of all replicas, or a DNS name that resolves to all",
         named.join(", ").replace(navarch_outbound::is_unprintable, " ")
     );
     Cell::styled(text, CellStyle::Warning)
@@ -213,8 +215,8 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
 /// Formats the notice that a restored fleet is in adopt mode.
 fn adopt_mode_line(mode: &api::AdoptMode) -> Cell {
     let mut text = format!(
-        "launches, terminations and scaling are paused since the restore of index {}; {} \
-         machines adopted",
+        "launches, terminations and scaling are paused because the fleet was restored from a \
+         snapshot (index {}); {} machines adopted",
         mode.snapshot_index, mode.adopted
     );
     if mode.unknown_agents > 0 {
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_response_omits_reachable_count_and_progress() {
+    fn status_answered_by_a_follower_omits_reachable_count_and_replication_progress() {
         let mut overview = overview();
         let replicas =
             (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });

@@ -290,7 +290,7 @@ impl SecretArguments {
                 invocation.printer.result(&format!("{text}: {path}"), name, &value)
             }
             None => {
-                message(&format!("{text}; it will not be shown again"));
+                message(&format!("{text}; the secret will not be shown again"));
                 let value = serde_json::json!({ "token": secret.text() });
                 invocation.printer.result(&secret.text(), &secret.text(), &value)
             }

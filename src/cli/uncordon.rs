@@ -72,7 +72,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
         _ if node.lost => "sends no heartbeats".to_owned(),
         _ if node.spare => "is kept as a spare".to_owned(),
         api::NodeStatus::Active if node.cordoned_in_scheduler.is_empty() => {
-            return "takes work again".to_owned();
+            return "is schedulable again".to_owned();
         }
         api::NodeStatus::Active => {
             format!("is still cordoned in the scheduler ({})", node.cordoned_in_scheduler)
@@ -111,7 +111,7 @@ async fn clear(
     let what = format!("clear the verdicts of rule {rule}");
     let request = api::ClearRuleVerdictsRequest { rule: rule.clone(), pool, reason };
     let answer = invocation.call::<ClearRuleVerdicts>(&what, request).await?;
-    let mut text = format!("{} verdicts of rule {rule} are cleared", answer.cleared);
+    let mut text = format!("cleared {} unhealthy verdicts of health rule {rule}", answer.cleared);
     if answer.remaining > 0 {
         text += &format!("; {} remain, run the command again to clear them", answer.remaining);
     }
@@ -153,7 +153,7 @@ mod tests {
     #[test]
     fn uncordon_reports_node_still_cordoned_in_scheduler() {
         let mut after = node(api::NodeStatus::Active, api::HealthStatus::Healthy);
-        assert_eq!(outcome(Some(&after)), "takes work again");
+        assert_eq!(outcome(Some(&after)), "is schedulable again");
         after.cordoned_in_scheduler = "new cables".to_owned();
         assert!(outcome(Some(&after)).ends_with("still cordoned in the scheduler (new cables)"));
     }

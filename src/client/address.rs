@@ -23,7 +23,9 @@ impl Address {
         let wrong = |problem: String| ClientError::BadEndpoint { given: given.to_owned(), problem };
         let text = given.trim();
         if text.contains(char::is_whitespace) {
-            return Err(wrong("it contains whitespace; separate replicas with commas".to_owned()));
+            return Err(wrong(
+                "the address contains whitespace; separate replicas with commas".to_owned(),
+            ));
         }
         let uri: Uri =
             text.parse().map_err(|error: http::uri::InvalidUri| wrong(error.to_string()))?;

@@ -89,8 +89,9 @@ impl Picker {
             .or_else(|| in_order().next())
     }
 
-    /// Returns the backoff between a call's rounds. Non-sticky clients are few and retry quickly to
-    /// find a new leader. Agents back off sooner, to avoid a retry storm.
+    /// Returns the backoff between a call's rounds over all replicas. Non-sticky clients are few,
+    /// so they retry quickly to find a new leader. Sticky clients, such as agents, increase their
+    /// delay faster to avoid a retry storm.
     pub(super) fn backoff(&self) -> Backoff {
         Backoff::between_rounds(match self.balance {
             Balance::EachCall => 4,
@@ -152,7 +153,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn round_tries_every_replica_once_and_failed_replicas_last(
+        fn client_retry_round_tries_each_replica_once_and_recently_failed_ones_last(
             count in 1_usize..=MAX_REPLICAS,
             random: usize,
             sticky: bool,

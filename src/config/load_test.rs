@@ -171,7 +171,7 @@ pools:
     let warnings = read(text).warnings;
     assert_eq!(warnings.len(), 4, "{warnings:#?}");
     assert!(warnings[0].starts_with("navarch.yaml:2:"), "{warnings:#?}");
-    assert!(warnings[0].contains("enters the replicated log"), "{warnings:#?}");
+    assert!(warnings[0].contains("would be stored in the replicated log"), "{warnings:#?}");
     assert!(
         warnings[1].contains("providers.f.project: not used by a provider of type `fake`"),
         "{warnings:#?}"

@@ -73,7 +73,8 @@ fn origin(url: &str) -> Option<Origin> {
 
 fn forbidden(variable: &str, url: &str) -> String {
     format!(
-        "server.secrets does not let {variable} go to {url}; add that to the file of every replica, and restart it"
+        "server.secrets does not allow {variable} to be sent to {url}; add the destination to \
+         server.secrets in every replica's configuration file, and restart the replicas"
     )
 }
 
@@ -106,7 +107,8 @@ impl SecretRules {
     /// Checks a notifier. Each `${VARIABLE}` in its headers is sent to all of its URLs.
     pub fn check_notifier(&self, spec: &NotifierSpec) -> Result<(), String> {
         if let Some(slurm) = &spec.slurm {
-            // Tokens signed with a key file are checked under Slurm's variable name, `SLURM_JWT`.
+            // If tokens are signed with a key file instead of read from a variable, the allowlist
+            // is checked for Slurm's variable name, `SLURM_JWT`.
             let variable = if slurm.token_env.is_empty() { "SLURM_JWT" } else { &slurm.token_env };
             self.check(variable, &slurm.url)?;
         }
@@ -148,7 +150,8 @@ impl SecretRules {
         self.check(&spec.password_env, &spec.url)
     }
 
-    /// Returns a warning for each secret that `fleet` needs but these rules would withhold.
+    /// Returns a warning for each secret that `fleet` needs to send to a destination that the
+    /// allowlist does not permit.
     pub(super) fn withheld(&self, fleet: &FleetSpec) -> Vec<String> {
         let clouds = fleet.providers.iter().map(|spec| self.check_provider(spec));
         let notifier = fleet.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn config_that_withholds_a_secret_it_needs_produces_warning() {
+    fn config_warns_if_secret_rules_forbid_sending_a_token_to_its_provider() {
         let text = "server: {secrets: {RACK: [https://other.example]}}\n\
                     providers: {rack: {type: http, url: 'https://racks.example', token_env: RACK}}";
         let warnings = parse_whole(text, "f.yaml").unwrap().0.warnings;

@@ -78,7 +78,7 @@ impl<'a> Section<'a> {
     fn unknown(&self, entry: &Entry, known: &[&str]) {
         let hint = match nearest(&entry.key, known) {
             Some(key) => format!("did you mean `{key}`?"),
-            None => format!("known here: {}", known.join(", ")),
+            None => format!("valid keys: {}", known.join(", ")),
         };
         let message = format!("unknown key `{}`; {hint}", shown(&entry.key));
         self.report.problem(&self.key(&entry.key), entry.key_span.clone(), message);

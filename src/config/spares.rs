@@ -30,7 +30,10 @@ fn check_sharing(fleet: &FleetSpec, pool: &PoolSpec) -> Result<(), String> {
     let lender =
         fleet.pools.iter().find(|one| one.name == *name && one.name != pool.name && one.spares > 0);
     let lender = lender.ok_or_else(|| {
-        format!("`{name}` is not another pool with `spares`; name one that has some")
+        format!(
+            "`{name}` is not another pool with `spares`; specify a different pool that has \
+             `spares` set"
+        )
     })?;
     let providers = |pool: &PoolSpec| {
         pool.providers

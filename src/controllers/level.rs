@@ -14,7 +14,7 @@ const NAME: &str = "level";
 /// How often the replicas' builds are polled while the group is below this build's highest feature
 /// level.
 const POLL_PERIOD: Duration = Duration::from_secs(10);
-/// The pass interval once the group is at the highest feature level.
+/// How often the controller runs once the group is at the highest feature level.
 const SETTLED_PERIOD: Duration = Duration::from_hours(1);
 
 /// The controller that raises the group's feature level once every replica has supported the next
@@ -38,12 +38,12 @@ impl Controller for Level {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        // A new group passes through all levels in one pass, because its first configuration may
-        // need the highest.
+        // A new group is raised through all feature levels in one run of the controller, because
+        // the group's first configuration may need the highest level.
         for _ in leader.view().fleet.level()..HIGHEST_LEVEL {
             let next = leader.store().next_level().await;
-            // Log time is used because this replica's wall clock may be wrong and raising the level
-            // is irreversible.
+            // The replicated clock is used because this replica's wall clock may be wrong, and
+            // raising the feature level is irreversible.
             let level = match plan(&next, leader.store().log_time_ms()) {
                 Ok(level) => level,
                 Err(waits_for) => {
@@ -63,7 +63,7 @@ impl Controller for Level {
 /// Returns the feature level to raise the group to, or a message that explains the delay.
 fn plan(next: &NextLevel, now_ms: u64) -> Result<u32, String> {
     let Some(level) = next.next else { return Err(String::new()) };
-    let waits = |what: String| Err(format!("staying at level {}: {what}", next.level));
+    let waits = |what: String| Err(format!("the group is staying at level {}: {what}", next.level));
     if next.hold.held {
         return waits(format!("an operator has put the level on hold ({})", next.hold.reason));
     }
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn level_is_raised_after_all_replicas_support_it_for_a_day() {
+    fn feature_level_is_raised_after_all_replicas_support_it_for_a_day() {
         let day_ago = NOW_MS - 24 * HOUR_MS;
         let known = Ok((1, day_ago));
         let table = [

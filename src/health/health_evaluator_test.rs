@@ -32,9 +32,10 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
     }
 }
 
-/// This happens when the leader runs an older version than the replica that accepted the policy.
+/// A policy can fail to compile when the leader runs an older version than the replica that
+/// accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn uncompilable_policy_keeps_check_results_and_degrades_events() {
+async fn uncompilable_policy_keeps_check_results_and_rates_all_events_as_degraded() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();

@@ -171,7 +171,7 @@ fn deepest_allowed_condition_does_not_overflow_worker_stack() {
 }
 
 #[test]
-fn failing_rules_are_reported_and_degrade_event_only_if_all_fail() {
+fn rule_evaluation_errors_are_reported_and_yield_degraded_only_if_all_rules_fail() {
     let failing = ("event.metrics.absent > 1", "unhealthy");
     let judge = |rules: &[(&str, &str)], events: usize| {
         let policy = Policy::compile(&policy(rules), 1).expect("compiles");
@@ -279,9 +279,9 @@ fn invalid_policy_yaml_is_rejected_with_position() {
                     ))
                     .collect::<String>()
             ),
-            "257 rules, and at most 256",
+            "257 rules, but at most 256",
         ),
-        ("x".repeat(70_000), "a health policy has at most 65536"),
+        ("x".repeat(70_000), "bytes long, but the limit is 65536"),
         ("version: v1\nrules: {".to_owned(), "not usable as YAML"),
     ] {
         let problems = refusal(&text);
@@ -345,7 +345,7 @@ fn xid_actions_override_the_catalog_and_are_validated() {
     assert_eq!(judge("xid_actions: {74: none}\n", "74"), HealthStatus::Healthy);
     for (actions, expected) in [
         ("xid_actions: {63: reset}\n", "unknown value `reset`"),
-        ("xid_actions: {many: none}\n", "an XID is a number"),
+        ("xid_actions: {many: none}\n", "the key must be an XID number"),
     ] {
         let error = policy(actions).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");

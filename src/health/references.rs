@@ -129,17 +129,24 @@ impl<'a> Checker<'a> {
         if self.nodes == MAX_NODES + 1 {
             self.refuse(
                 part.id,
-                format!("the condition has more than {MAX_NODES} parts; make it several rules"),
+                format!(
+                    "the condition has more than {MAX_NODES} parts; split it into several rules"
+                ),
             );
         }
         if depth == MAX_DEPTH {
-            self.refuse(part.id, format!("nested more than {MAX_DEPTH} levels deep"));
+            self.refuse(
+                part.id,
+                format!("the condition is nested more than {MAX_DEPTH} levels deep"),
+            );
         }
         if self.nodes > MAX_NODES || depth >= MAX_DEPTH {
             return;
         }
         match &part.expr {
-            Expr::Unspecified => self.refuse(part.id, "an empty expression".to_owned()),
+            Expr::Unspecified => {
+                self.refuse(part.id, "the condition contains an empty expression".to_owned())
+            }
             Expr::Literal(_) => {}
             Expr::Ident(name) => self.name(part.id, name),
             Expr::Select(select) => self.select(part.id, select, depth, inside),
@@ -175,8 +182,8 @@ impl<'a> Checker<'a> {
         if !known {
             let hint = match plain {
                 "history" => {
-                    "it has `count`, `distinct` and `since`, as in `history.count(\"xid\", \"24h\")`, and \
-                     `history.gpu` has them for the event's own GPU"
+                    "call `count`, `distinct` or `since` on it, as in `history.count(\"xid\", \
+                     \"24h\")`; use `history.gpu` to consider only the event's own GPU"
                 }
                 _ => "the variables are `event` and `history`; strings must be quoted",
             };
@@ -277,14 +284,19 @@ impl<'a> Checker<'a> {
         if self.loops == MAX_LOOPS + 1 {
             self.refuse(
                 id,
-                format!("more than {MAX_LOOPS} loops in one condition; make it several rules"),
+                format!(
+                    "more than {MAX_LOOPS} loops in one condition; split it into several rules"
+                ),
             );
         }
         if ["event", "history"].contains(&comprehension.iter_var.as_str()) {
             let name = &comprehension.iter_var;
             self.refuse(
                 id,
-                format!("`{name}` cannot be a loop's variable: it would hide the {name}"),
+                format!(
+                    "`{name}` cannot be a loop's variable: it would hide the built-in variable \
+                     `{name}`"
+                ),
             );
         }
         self.walk(&comprehension.iter_range, depth + 1, inside);

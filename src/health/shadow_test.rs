@@ -49,7 +49,7 @@ fn shadow_rule_is_reported_but_does_not_affect_verdict() {
 }
 
 #[test]
-fn proposal_includes_failed_and_shadowed_rules() {
+fn verdict_proposal_lists_rules_that_failed_to_evaluate_and_shadow_rule_matches() {
     let mut fleet = FleetState::default();
     let register = navarch_proto::fleet::Envelope {
         format: navarch_fleet::ENVELOPE_FORMAT,
@@ -83,7 +83,7 @@ fn proposal_includes_failed_and_shadowed_rules() {
             (
                 RuleRemarkKind::Shadowed,
                 "trial",
-                "rule trial on trial would say unhealthy: GPU 2, pcie: replay"
+                "rule trial is in shadow mode and would have reported unhealthy: GPU 2, pcie: replay"
             ),
         ]
     );

@@ -20,7 +20,7 @@ use tokio::{net::TcpListener, sync::mpsc};
 
 use super::{DrainStatus, HealthTransition, Notice, NotificationTargets, NotifyError};
 
-/// 2026-01-01T00:00:00.250Z.
+/// The time of the test notifications: 2026-01-01T00:00:00.250Z.
 const AT_MS: u64 = 1_767_225_600_250;
 
 /// A recorded request: method, path with query, authorization header, and body.

@@ -69,7 +69,10 @@ pub struct UnknownKind(pub(crate) String);
 
 /// Error returned when a cloud has no equivalent of an abstract instance type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{kind} has no machine for {instance_type:?}; name one of its own types instead")]
+#[error(
+    "{kind} has no equivalent of instance type {instance_type:?}; specify one of the cloud's \
+     native instance types instead"
+)]
 pub struct NotOffered {
     kind: ProviderKind,
     instance_type: String,
@@ -162,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn abstract_types_map_to_the_documented_cloud_types() {
+    fn abstract_instance_types_map_to_the_documented_cloud_instance_types() {
         let contract = "
             h100-8x gpu_8x_h100_sxm5 / a3-highgpu-8g / p5.48xlarge;
             h100-1x gpu_1x_h100_pcie / a3-highgpu-1g / p5.4xlarge;
@@ -193,7 +196,7 @@ mod tests {
         let refused = provider_type(ProviderKind::Lambda, "l4-1x").unwrap_err();
         assert_eq!(
             refused.to_string(),
-            r#"lambda has no machine for "l4-1x"; name one of its own types instead"#
+            r#"lambda has no equivalent of instance type "l4-1x"; specify one of the cloud's native instance types instead"#
         );
     }
 }

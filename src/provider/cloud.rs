@@ -41,8 +41,8 @@ pub(super) struct CloudApi {
 }
 
 impl CloudApi {
-    /// Creates a client for the configured `url`, or for `default_url` if none is set. No connection is
-    /// made yet.
+    /// Creates a client for the configured `url`, or for `default_url` if none is set. No
+    /// connection is made yet.
     pub(super) fn new(
         spec: &ProviderSpec,
         default_url: &str,
@@ -233,8 +233,8 @@ impl NotFoundTracker {
             return Ok(());
         }
         Err(ProviderError::Unanswered(format!(
-            "machine {id} was not found; it counts as gone only after {} s, because a new \
-             machine may not be visible yet",
+            "machine {id} was not found; it is considered terminated only after {} s, because a \
+             new machine may not be visible in the provider's API yet",
             self.grace_period.as_secs()
         )))
     }

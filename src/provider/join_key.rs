@@ -38,8 +38,8 @@ impl JoinKey {
         let keys = lines.map(|line| blake3::Hash::from_hex(line).map(|key| *key.as_bytes()));
         let keys: Vec<_> = keys.collect::<Result<_, _>>().map_err(|_| {
             let message =
-                "a line is not a key of 64 hexadecimal digits; `navarch tls init` creates a \
-                 valid file";
+                "the join key file has a line that is not a key of 64 hexadecimal digits; \
+                 `navarch tls init` creates a valid file";
             io::Error::new(io::ErrorKind::InvalidData, message)
         })?;
         if keys.is_empty() {

@@ -120,7 +120,10 @@ fn custom_autoscaler_panic_keeps_the_target_and_is_reported() {
     let autoscalers = custom("x-breaks", |_| panic!("division by zero"));
     let decision = autoscalers.plan(&pool("a"), &view(), FREE);
     assert_eq!((decision.target, decision.cause), (4, Cause::NoData));
-    assert_eq!(decision.reason, "x-breaks: it panicked, division by zero: holding 4");
+    assert_eq!(
+        decision.reason,
+        "x-breaks: the custom autoscaler panicked: division by zero: holding 4"
+    );
     assert_eq!(autoscalers.plan(&pool("b"), &view(), FREE).target, 6);
 }
 

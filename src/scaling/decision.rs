@@ -140,7 +140,7 @@ impl Decision {
             Cause::Demand
         };
         let reason = match self.reason.is_empty() {
-            true => format!("no reason given: {target}"),
+            true => format!("the custom autoscaler chose {target} and gave no reason"),
             false => self.reason,
         };
         Self { target, limits: view.limits, cause, reason }

@@ -47,7 +47,8 @@ pub enum LaunchHold {
     },
     /// Instances at a location never became ready. Contains the fleet's description of the backoff.
     LaunchBackoff(String),
-    /// Instances at a location never became ready, and this pass already launches one as a trial.
+    /// Instances at a location never became ready, and the provisioner is already launching one
+    /// trial instance there.
     TrialLaunch(LaunchPlace),
     /// A provider is in observe mode.
     ObserveMode {
@@ -120,7 +121,11 @@ impl fmt::Display for LaunchHold {
                 error.iter().try_for_each(|error| write!(out, ": {error}"))
             }
             Self::TrialLaunch(location) => {
-                write!(out, "trying one instance first ({location}): others never became ready")
+                write!(
+                    out,
+                    "launching one instance as a trial ({location}), because earlier instances \
+                     never became ready"
+                )
             }
             Self::ObserveMode { provider, count, instance_type } => {
                 write!(out, "{provider} is in observe mode: would launch {count} {instance_type}")
@@ -141,7 +146,8 @@ impl fmt::Display for LaunchHold {
 
 /// Returns the `kind` metric label for a stored hold reason, which any release may have written.
 pub fn hold_label(reason: &str) -> &'static str {
-    // The first three phrases are the prefixes of `ProviderError` messages, which a hold quotes.
+    // The first three phrases are the prefixes of `ProviderError` messages, which are quoted in the
+    // reason why launches are on hold.
     if reason.contains("no capacity") {
         "capacity"
     } else if reason.contains("quota exceeded") {

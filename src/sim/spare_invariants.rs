@@ -70,9 +70,12 @@ impl SpareInvariants {
                 .filter(|node| self.active.contains(node.id.as_str()))
                 .count();
             if active > pool.target as usize {
-                self.violations
-                    .entry(EARLY)
-                    .or_insert_with(|| format!("with {id}, {active} nodes take jobs"));
+                self.violations.entry(EARLY).or_insert_with(|| {
+                    format!(
+                        "{active} nodes accept jobs, including spare {id}, which exceeds the \
+                         pool's target"
+                    )
+                });
             }
         }
     }

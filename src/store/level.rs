@@ -48,8 +48,8 @@ impl NextLevel {
         let since =
             self.builds.iter().filter_map(|replica| Some(replica.build.as_ref().ok()?.since_ms));
         let trial = u64::try_from(TRIAL.as_millis()).unwrap_or(u64::MAX);
-        // A data directory that no other build has opened has no version to roll back to, so no
-        // trial period applies.
+        // If only this build has ever opened the data directory, there is no earlier version to
+        // roll back to, so the feature level is raised without a waiting period.
         since.max().filter(|since| *since > 0).map_or(0, |since| since.saturating_add(trial))
     }
 

@@ -57,7 +57,7 @@ fn heartbeats_of_failed_digest_are_included_in_next_digest() {
 }
 
 #[test]
-fn unregistered_agents_are_tracked_until_next_session() {
+fn unregistered_agents_are_tracked_until_the_next_leader_session() {
     let liveness = Liveness::default();
     for id in ["n-2", "n-1", "n-2"] {
         liveness.record_unregistered(id);
@@ -78,7 +78,7 @@ fn heartbeats_of_removed_nodes_are_dropped() {
 }
 
 #[test]
-fn new_session_discards_in_memory_heartbeats() {
+fn new_leader_session_discards_in_memory_heartbeats() {
     let liveness = Liveness::default();
     liveness.record_heartbeat(NodeNumber(1), 1_000, None, 10_000);
     liveness.open_session(5_000);

@@ -76,7 +76,7 @@ impl RestoredFleet {
                 Err(SnapshotFileError::Refused(rejection.message))
             }
             Outcome { result: None } => {
-                Err(SnapshotFileError::Refused("the outcome is empty".to_owned()))
+                Err(SnapshotFileError::Refused("the restore returned no result".to_owned()))
             }
         }
     }

@@ -144,7 +144,8 @@ fn assert_launched_once(folder: &Path) -> usize {
 #[tokio::test]
 async fn live_scenario_passes_across_leader_kill_and_cleans_up() {
     let turn = Turn::take().await;
-    // The group sets only an interval, which does not count as an existing configuration.
+    // The group's configuration sets only an interval, so the live scenario run treats the group as
+    // unconfigured.
     let fleet =
         FleetFile { server: vec!["heartbeat_interval: 24h".to_owned()], sections: String::new() };
     let options = GroupOptions { fleet, ..group() };

@@ -152,7 +152,7 @@ async fn join_token_admits_nodes_to_its_pool_until_its_uses_run_out() {
     let second = agent(&group, "rack-a-2", &token);
     until(&turn.host, "a refusal", LIMIT, || async {
         let log = second.log_tail();
-        if log.contains("used up") { Ok(()) } else { Err(log) }
+        if log.contains("no uses left") { Ok(()) } else { Err(log) }
     })
     .await
     .unwrap();

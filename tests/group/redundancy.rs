@@ -41,7 +41,7 @@ fn all_but(count: usize, down: &[usize]) -> Vec<usize> {
 }
 
 #[tokio::test]
-async fn stopped_former_leader_is_unreachable_in_every_view() {
+async fn stopped_former_leader_is_shown_as_unreachable_by_every_running_replica() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();
@@ -146,8 +146,8 @@ async fn time_without_a_leader_starts_when_the_leader_loses_its_majority() {
     let turn = Turn::take().await;
     let host = &turn.host;
     let mut group = Group::start(host, group()).await.unwrap();
-    // The replica must lead long enough that counting its time as leader would change the displayed
-    // seconds.
+    // The replica stays leader for a while, so that the test fails if the displayed seconds without
+    // a leader wrongly include that period.
     host.clock.sleep(std::time::Duration::from_secs(3)).await;
     let leader = group.leader(LIMIT).await.unwrap();
     let killed_at = host.clock.now();

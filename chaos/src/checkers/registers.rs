@@ -163,8 +163,8 @@ mod tests {
     #[test]
     fn linearizability_search_timeout_yields_unknown_verdict() {
         let recorder = sequential_history(&[(write(0), None)]);
-        // Forty writes with unknown outcomes and reads that they cannot explain force the search to
-        // try every subset.
+        // The history has 40 writes with unknown outcomes, and reads that no order of those writes
+        // can explain. The search must therefore try every subset of the writes.
         for value in 1..=40 {
             recorder.invoke(1, 1, write(value)).info(1, "silence".to_owned());
         }

@@ -156,8 +156,8 @@ fn write_xid(
     Ok(())
 }
 
-/// Writes the initial events and waits for their delivery. It first waits for each agent to open
-/// its kernel log, because an agent starts reading a new log at the end.
+/// Writes the initial events and waits for their delivery. Each agent must open its kernel log
+/// before the events are written, because an agent starts reading a new log at the end.
 async fn begin(
     host: &Host,
     agents: &Agents,

@@ -65,7 +65,7 @@ fn kind(decision: &Decision) -> &'static str {
 }
 
 #[test]
-fn only_first_replica_forms_group_and_only_if_all_respond() {
+fn first_replica_by_name_forms_the_group_only_after_all_replicas_respond() {
     let abc = list(&["a", "b", "c"]);
     let (a, b, c) = (|| Some(hello("a")), || Some(hello("b")), || Some(hello("c")));
     let bootstrap = || changed("b", |hello| hello.bootstrap = true);
@@ -106,7 +106,7 @@ fn replicas_with_conflicting_configuration_do_not_form_a_group() {
 }
 
 #[test]
-fn replica_joins_only_a_group_that_lists_its_store() {
+fn replica_joins_only_a_group_that_lists_its_store_id() {
     let abc = list(&["a", "b", "c"]);
     let mut naming = formed("c");
     naming.asker_replica_id = 2;

@@ -57,11 +57,11 @@ fn encode(hold: &LevelHold) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Result<LevelHold, String> {
-    let (content, crc) = bytes.split_last_chunk::<4>().ok_or("it is truncated")?;
+    let (content, crc) = bytes.split_last_chunk::<4>().ok_or("the file is truncated")?;
     if crc32fast::hash(content) != u32::from_le_bytes(*crc) {
-        return Err("its checksum does not match".to_owned());
+        return Err("the file's checksum does not match its contents".to_owned());
     }
-    LevelHold::decode(content).map_err(|error| format!("it cannot be decoded: {error}"))
+    LevelHold::decode(content).map_err(|error| format!("the file cannot be decoded: {error}"))
 }
 
 #[cfg(test)]
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_hold_file_counts_as_active_hold() {
+    fn damaged_feature_level_hold_file_counts_as_an_active_hold() {
         let directory = tempfile::tempdir().unwrap();
         HoldFile::open(directory.path()).learn(&hold(1, false)).unwrap();
         let path = directory.path().join("level-hold");

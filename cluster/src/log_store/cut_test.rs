@@ -322,7 +322,8 @@ fn random_operations_produce_compressed_plain_and_multipart_records() {
     assert!(seen.as_flattened().iter().all(|&groups| groups > 10), "{seen:?}");
 }
 
-/// sled silently truncates its log at the first bad byte, which must not pass for a healthy log.
+/// sled silently truncates its log at the first bad byte, and the truncated log must not be
+/// mistaken for a healthy one.
 #[test]
 fn log_truncated_before_last_sync_fails_to_open() {
     let operations = [

@@ -55,8 +55,8 @@ fn reopened_log_matches_synced_state() {
     }
 }
 
-/// Otherwise a replica that stops during a leader change could apply uncommitted entries or fail to
-/// restart.
+/// If the commit index were kept, a replica that stops during a leader change could apply
+/// uncommitted entries or fail to restart.
 #[test]
 fn commit_index_beyond_end_of_log_is_ignored() {
     let directory = tempfile::tempdir().unwrap();
@@ -258,7 +258,8 @@ fn purge_deletes_a_bounded_number_of_keys_per_step() {
     assert_eq!(log.state().purged, Some(log_id(1, 549)));
 }
 
-/// This happens when a replica installs a snapshot that is ahead of its log.
+/// A purge past the end of the log happens when a replica installs a snapshot that is ahead of its
+/// log.
 #[test]
 fn purge_past_end_empties_log_and_appends_resume_there() {
     let directory = tempfile::tempdir().unwrap();

@@ -173,7 +173,7 @@ impl PeerService for PeerPortService {
             .scan((), move |(), request| {
                 let request = request.and_then(|request| {
                     request
-                        .inspect_err(|error| tracing::error!(from, %error, "malformed append"))
+                        .inspect_err(|error| tracing::error!(from, %error, "received a malformed AppendEntries request"))
                         .ok()
                 });
                 futures::future::ready(request)

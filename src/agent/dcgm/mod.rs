@@ -79,8 +79,8 @@ pub(super) async fn run(shared: &Shared) {
                 }
             }
         }
-        // A repair restarts the wait, so that the next poll sees fresh samples and links that have
-        // finished training.
+        // A repair restarts the polling interval, so that the next poll sees fresh samples and
+        // NVLinks that have finished initializing.
         loop {
             tokio::select! {
                 biased;

@@ -85,7 +85,9 @@ impl KernelLog {
         clock: &Clock,
         spawner: &dyn Spawner,
     ) -> Result<Self, AgentError> {
-        let watch = Arc::new(Mutex::new(LogWatch::Blind("it has not been opened yet".to_owned())));
+        let watch = Arc::new(Mutex::new(LogWatch::Blind(
+            "the log file has not been opened yet".to_owned(),
+        )));
         let (stop, stopped) = sync_channel(0);
         let follower = Follower {
             path,

@@ -245,7 +245,7 @@ impl Spawner for Idle {
 }
 
 #[tokio::test]
-async fn outbox_distinguishes_exited_writer_from_full_queue() {
+async fn outbox_returns_different_errors_for_full_queue_and_stopped_writer() {
     let directory = tempfile::tempdir().unwrap();
     let clock = Clock::system();
     let claim = StateDir::claim(directory.path(), &clock).await.unwrap();

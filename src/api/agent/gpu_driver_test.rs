@@ -81,7 +81,7 @@ async fn failed_driver_reports_count_only_after_the_grace_period() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn running_driver_clears_no_other_verdict_and_no_operator_drain() {
+async fn gpu_driver_recovery_does_not_clear_other_verdicts_or_an_operator_drain() {
     let drain = |store: &FleetStore| {
         accept(store, Kind::DrainNode(DrainNode { node_id: "n".to_owned(), ..Default::default() }));
     };

@@ -55,7 +55,8 @@ pub(crate) async fn register_node(
         request: Some(request),
         request_id: call.context.request_id.to_string(),
     };
-    // Holding a view during the proposal would force the state machine to copy the data it changes.
+    // The state snapshot is released before proposing. Otherwise the state machine would have to
+    // copy the data that it changes.
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;

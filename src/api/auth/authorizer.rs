@@ -201,9 +201,10 @@ impl TokenAuthorizer {
                     principal.name(),
                     role_word(role)
                 ),
-                None => {
-                    format!("{} may not call {path}, which is not for agents", principal.name())
-                }
+                None => format!(
+                    "{} may not call {path}: an agent's credential does not allow this method",
+                    principal.name()
+                ),
             }));
         }
         self.context(headers, principal)
@@ -256,7 +257,8 @@ impl TokenAuthorizer {
                 return refusal;
             }
             Status::unavailable(format!(
-                "this replica may lack its group's latest state, so it cannot check the token; call another replica (here: {})",
+                "this replica may lack its group's latest state, so it cannot check the token; \
+                 call another replica (local result: {})",
                 refusal.message()
             ))
         })

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn report_lists_top_addresses_and_memory_is_bounded() {
+    fn auth_failure_summary_lists_top_addresses_and_tracks_a_bounded_number() {
         let failures = AuthFailures::default();
         for number in 0..5_000_u32 {
             failures.note(Some(IpAddr::from(number.to_be_bytes())));

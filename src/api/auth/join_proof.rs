@@ -26,7 +26,7 @@ pub(crate) fn check(
     let Some(instance) = fleet.instance(instance_id) else {
         // A restored group rediscovers the instance by its tags, so a retry can succeed.
         return Err(Status::failed_precondition(format!(
-            "instance {instance_id} is not known here yet; the agent will retry"
+            "instance {instance_id} is not known to this replica yet; the agent will retry"
         )));
     };
     match &instance.provider_ref {

@@ -88,8 +88,8 @@ pub(crate) fn warnings(
     }
     if security.peers_in_the_clear {
         warnings.push(
-            "every user of this machine can act as a replica: set cluster.tls (`navarch tls \
-             init` creates certificates)"
+            "replicas do not authenticate each other, so every user of this machine can act as a \
+             replica: set cluster.tls (`navarch tls init` creates certificates)"
                 .to_owned(),
         );
     }

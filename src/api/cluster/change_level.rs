@@ -35,8 +35,8 @@ pub(crate) async fn change_level(
 async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> {
     let next = call.api.store.next_level().await;
     let Some(level) = next.next else {
-        // The group is already at the highest level, possibly because of an earlier attempt of this
-        // call.
+        // The group is already at the highest feature level, possibly because of an earlier attempt
+        // of this call.
         return Ok(());
     };
     let mut obstacles = next.obstacles();

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn stream_ends_with_first_error_or_ok_status() {
+    async fn grpc_stream_ends_with_its_first_error_or_with_ok_status() {
         let good = || Ok(Bytes::from_static(b"m"));
         let table = [
             (vec![good(), good()], 2, "0"),

@@ -31,7 +31,8 @@ use crate::{
 /// forwarding replica, and run the same handlers as direct calls.
 #[derive(Default)]
 pub struct RelayedCalls {
-    /// Set late, because the API depends on the replica, which owns this handler.
+    /// The API is set after construction, because it depends on the replica, which owns this
+    /// handler.
     ready: OnceLock<Arc<Api>>,
 }
 
@@ -180,12 +181,12 @@ fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duratio
     }
 }
 
-/// Returns whether this replica is the leader, after waiting for a leader session that is still
-/// opening.
+/// Returns whether this replica is the leader. If it was just elected, first waits until it is
+/// ready to serve.
 async fn leads(api: &Api, timeout: Duration) -> bool {
     let mut leadership_states = api.store.leadership_states();
     let leadership = api.replica().leadership();
-    // Raft reports the election slightly before the leader session starts to open.
+    // Raft reports the election slightly before the replica starts to initialize as leader.
     let opening = |leadership_state: &LeadershipState| match leadership_state {
         LeadershipState::Leading { .. } => false,
         LeadershipState::Opening => true,

@@ -33,7 +33,8 @@ struct ShadowLabels {
 }
 
 impl HealthSeries {
-    /// Counts the failed and shadowed rule evaluations of a verdict that has taken effect.
+    /// Counts the rules that failed to evaluate, and the rules that matched in shadow mode, for a
+    /// committed health verdict.
     pub(crate) fn record(&self, verdict: &Verdict) {
         for failure in &verdict.failures {
             let labels = RuleLabels { rule: self.label(&failure.rule) };

@@ -115,7 +115,12 @@ fn counter(registry: &mut Registry, name: &str, help: &str, value: u64) {
 fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     let status = api.replica().status();
     let leads = u64::from(api.store.leadership_state().session().is_some());
-    gauge(registry, "leader", "1 if this replica is the leader and has an open session", leads);
+    gauge(
+        registry,
+        "leader",
+        "1 if this replica is the leader and has started its leader session, otherwise 0",
+        leads,
+    );
     gauge(registry, "raft_term", "Current Raft term of this replica", status.term);
     let help = "Index of the last log entry applied by this replica";
     gauge(registry, "raft_applied_index", help, view.index);
@@ -268,9 +273,9 @@ fn controller_series(registry: &mut Registry, api: &Api) {
         failed.get_or_create(&labels).set(i64::from(report.failed));
         duration.get_or_create(&labels).set(report.duration_us as f64 / 1e6);
     }
-    let help = "Failed steps of a controller's last pass";
+    let help = "Number of steps that failed in a controller's most recent run";
     registry.register("controller_failed_steps", help, failed);
-    let help = "Duration of a controller's last pass, in seconds";
+    let help = "Duration of a controller's most recent run, in seconds";
     registry.register("controller_pass_seconds", help, duration);
 }
 

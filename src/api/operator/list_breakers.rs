@@ -73,7 +73,8 @@ pub(super) fn line(info: &BreakerInfo) -> String {
     if info.r#override.is_empty() {
         return format!("{name} is {state}: {}", info.reason);
     }
-    format!("{name} is {state} by {}: {}", info.override_by, info.override_reason)
+    let (by, reason) = (&info.override_by, &info.override_reason);
+    format!("the breaker of {name} was forced {state} by {by}: {reason}")
 }
 
 #[cfg(test)]
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn breaker_scope_and_name_resolve_to_a_key() {
+    fn breaker_key_is_built_from_scope_and_name_and_unknown_scope_is_rejected() {
         let fleet = FleetState::default();
         assert_eq!(named(&fleet, "pool", "a").unwrap(), BreakerKey::pool("a"));
         assert_eq!(&*named(&fleet, "zone", "a/b/c").unwrap().name, "a/b/c");

@@ -107,8 +107,8 @@ pub(super) fn check_kept(fleet: &FleetState, since: u64) -> Result<(), Status> {
     Ok(())
 }
 
-/// Fails if `since` is beyond the newest event, which means that the caller saw it before a
-/// restore. Call this only with up-to-date state.
+/// Fails if event index `since` is beyond the newest event, which means that the caller obtained
+/// the index before a restore. Call this only with up-to-date state.
 pub(super) fn check_happened(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let last = fleet.last_event_index();
     if since > last {

@@ -17,7 +17,6 @@ struct Fault {
     reason: String,
 }
 
-/// The active faults of a node.
 pub(super) struct Faults(Vec<Fault>);
 
 impl Faults {

@@ -17,12 +17,12 @@ pub(super) async fn list(ui: &Ui, ctx: &PageContext) -> ListReplicasResponse {
     listed.map_or_else(|_| ui.api.replica_list(), redundancy::with_states)
 }
 
-/// Returns a clause such as `r1 leads three replicas`.
+/// Returns a clause such as `r1 is the leader of three replicas`.
 pub(super) fn leadership(group: &ListReplicasResponse) -> String {
     match group.replicas.iter().find(|replica| replica.id == group.leader_id) {
         Some(leader) => {
             let replicas = counted(group.replicas.len(), "replica", "replicas");
-            format!("{} leads {}", leader.name, replicas.to_lowercase())
+            format!("{} is the leader of {}", leader.name, replicas.to_lowercase())
         }
         None => "no leader is known".to_owned(),
     }

@@ -91,7 +91,7 @@ impl HeartbeatsArguments {
             })
             .await;
         let (answered, refused) = calls.measure().call_counts();
-        message(&format!("{refused} calls with a wrong token were refused, {answered} were not"));
+        message(&format!("calls with an invalid token: {refused} refused, {answered} accepted"));
     }
 }
 

@@ -34,7 +34,8 @@ impl TemporaryGroup {
         let plan = free_plan(directory)?;
         plan.claim_directory()?;
         write_configurations(&plan, &Yaml::Null, Path::new(""))?;
-        // The group does not use `stop`, so that its clients can shut down first.
+        // The replicas are not tied to the `stop` token, so that their clients can shut down before
+        // them.
         let mut group = Group::start(&plan, RESTART_AFTER, &CancellationToken::new(), invocation)?;
         let mut quiet = |line: String| {
             tracing::debug!(line, "group");

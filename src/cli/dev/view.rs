@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn non_terminal_view_prints_only_changes() {
+    fn dev_view_prints_only_changes_when_output_is_not_a_terminal() {
         let mut view = View::new(String::new(), Screen::default());
         assert_eq!(
             view.update(&overview(1, 0), 0),

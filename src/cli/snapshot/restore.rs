@@ -109,7 +109,10 @@ impl RestoreArguments {
                 && let Some(group) = replica.group_id
             {
                 let old = if group == info.group_id { "the snapshot's group" } else { "group" };
-                alive.push(format!("{} at {} of {old} {group}", replica.name, presence.address));
+                alive.push(format!(
+                    "{} at {} (member of {old} {group})",
+                    replica.name, presence.address
+                ));
             }
         }
         if alive.is_empty() {
@@ -121,8 +124,8 @@ impl RestoreArguments {
             return Ok(());
         }
         Err(Failure::refused(format!("{alive}; nothing was restored")).help(
-            "stop them and move their data directories away; --force restores anyway, but two \
-             groups would then manage the same machines",
+            "stop these replicas and move their data directories away; --force restores anyway, \
+             but two groups would then manage the same machines",
         ))
     }
 }

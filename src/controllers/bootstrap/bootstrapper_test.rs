@@ -334,7 +334,8 @@ async fn setup_is_skipped_for_simulated_machines() {
 #[tokio::test(flavor = "current_thread")]
 async fn setup_timeouts_do_not_run_while_machine_boots() {
     let booting = Some(navarch_provider::MachineState::Provisioning);
-    // Both cases are tested because some clouds assign an address before the boot finishes.
+    // The test runs with and without an address, because some clouds assign an address before the
+    // boot finishes.
     for address in ["10.0.0.1", ""] {
         let mut fixture = Fixture::new(&["one"]);
         fixture.world.cloud().set_address(address);
@@ -345,6 +346,9 @@ async fn setup_timeouts_do_not_run_while_machine_boots() {
         assert!(fixture.state("i1").starts_with("pending"), "{}", fixture.state("i1"));
         fixture.run(20).await;
         let state = fixture.state("i1");
-        assert!(state.starts_with("failed: cloud still reports it as booting 2700 s"), "{state}");
+        assert!(
+            state.starts_with("failed: cloud still reports the machine as booting 2700 s"),
+            "{state}"
+        );
     }
 }

@@ -130,8 +130,8 @@ impl SetUp {
             text,
             limit_s: self.limit_s(),
         };
-        // The limit is doubled because a command started by the previous leader may have to finish
-        // first.
+        // The session timeout allows for two command timeouts, because a command started by the
+        // previous leader may have to finish first.
         let limit = connect_timeout + Duration::from_secs(2 * command.limit_s) + SESSION_SLACK;
         Ok(Step::Run(ScriptRun { target, script: script::script(&command), limit }))
     }

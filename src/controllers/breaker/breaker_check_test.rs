@@ -74,7 +74,7 @@ fn record(world: &TestFleet, open: bool, scope: BreakerScope, name: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn open_breaker_holds_replacement_and_records_reason() {
+async fn open_breaker_blocks_node_replacement_and_records_the_reason() {
     for (scope, name, words) in [
         (BreakerScope::Fleet, "", "the fleet"),
         (BreakerScope::Pool, "a", "pool a"),
@@ -98,7 +98,7 @@ async fn open_breaker_holds_replacement_and_records_reason() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_that_is_about_to_open_holds_replacement() {
+async fn breaker_that_is_about_to_open_already_blocks_node_replacement() {
     let world = world();
     world.advance(20).await;
     lose(&world, "m-i0");

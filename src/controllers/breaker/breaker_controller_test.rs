@@ -101,7 +101,7 @@ fn unhealthy(world: &TestFleet, node_id: &str) {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn breaker_opens_on_mass_silence_and_closes_after_recovery_window() {
+async fn breaker_opens_when_many_nodes_miss_heartbeats_and_closes_after_recovery_window() {
     // Zone z0 has n0 to n6 and z1 has the rest, so six silent nodes exceed the threshold of the
     // pool and of z0.
     let world = nodes(10, |number| if number < 7 { "z0".to_owned() } else { "z1".to_owned() });
@@ -160,7 +160,7 @@ async fn leader_change_neither_closes_breaker_nor_restarts_its_window() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn silence_in_all_zones_opens_fleet_breaker() {
+async fn missing_heartbeats_in_all_zones_open_the_fleet_breaker() {
     let world = nodes(12, |number| format!("z{}", number % 2));
     world.register("n99", "z0", None);
     let mut leader = Leader::of(&world);
@@ -250,7 +250,7 @@ async fn breaker_override_applies_until_it_expires() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn forced_open_breaker_blocks_even_a_single_loss() {
+async fn forced_open_breaker_prevents_declaring_even_one_node_lost() {
     let world = nodes(10, one_zone);
     let mut leader = Leader::of(&world);
     force(&world, BreakerForce::Open, 300);

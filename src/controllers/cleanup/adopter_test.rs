@@ -72,7 +72,8 @@ async fn failed_listings_and_unadoptable_machines_are_reported() {
     let (world, mut adopter) = restored();
     let report = world.reconcile(&mut adopter);
     assert!(
-        report.failed == 1 && report.last_error.contains("cloud was not listed: "),
+        report.failed == 1
+            && report.last_error.contains("cannot list the machines of provider cloud: "),
         "{report:?}"
     );
     let mut bare = machine("m-0", "i9", "running");
@@ -82,12 +83,12 @@ async fn failed_listings_and_unadoptable_machines_are_reported() {
     assert!(
         report
             .last_error
-            .contains("machine m-0 of cloud: it has this cluster's label but is missing"),
+            .contains("machine m-0 of cloud: the machine has this cluster's label but is missing"),
         "{report:?}"
     );
     world.cloud().list_from_now(vec![machine("m-9", "i1", "running")]);
     let report = world.reconcile(&mut adopter);
-    assert!(report.last_error.contains("whose machine is m-i1"), "{report:?}");
+    assert!(report.last_error.contains("that instance already has machine m-i1"), "{report:?}");
     let mut elsewhere = machine("m-9", "i9", "running");
     elsewhere.labels.insert(labels::POOL.to_owned(), "zzz".to_owned());
     world.cloud().list_from_now(vec![elsewhere]);

@@ -78,7 +78,8 @@ fn drain(node: &Node, machine: &Machine) -> Kind {
     Kind::DrainNode(DrainNode {
         node_id: node.id.to_string(),
         reason: format!(
-            "machine {} has this cluster's label but no active instance record, and is terminated after the drain",
+            "machine {} has this cluster's label but no active instance record; it will be \
+             terminated after the drain",
             machine.id
         ),
         ..DrainNode::default()

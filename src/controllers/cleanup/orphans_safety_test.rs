@@ -71,7 +71,7 @@ async fn renaming_a_provider_terminates_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_of_observe_mode_provider_is_not_terminated_by_another() {
+async fn orphan_machine_of_observe_mode_provider_is_not_terminated_via_another_provider() {
     let mut spec = spec(vec![pool("a", 0, 5)]);
     spec.providers[1].options.insert("mode".to_owned(), "observe".to_owned());
     let world = TestFleet::with_spec(spec);

@@ -6,9 +6,10 @@ use navarch_proto::fleet::{DropExpired, ExpireCommands, PausePool, proposal::Kin
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "retention";
-/// Minimum interval between passes, which limits expiry to one log entry of each kind per second.
+/// Minimum interval between runs of the controller. It limits the controller to one Raft log entry
+/// of each kind per second.
 const SHORTEST_PERIOD: Duration = Duration::from_secs(1);
-/// Maximum interval between passes.
+/// Maximum interval between runs of the retention controller.
 const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 
 /// The controller that expires overdue commands, resumes pools whose pause has expired, and deletes

@@ -115,7 +115,7 @@ async fn leader_without_confirmed_lease_terminates_nothing() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn instances_without_a_termination_attempt_go_first() {
+async fn terminator_handles_new_terminations_before_retries() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
     for id in ["i1", "i2", "i3"] {
         world.running(id, "a");

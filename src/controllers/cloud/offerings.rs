@@ -36,8 +36,9 @@ pub(crate) struct Offering {
 }
 
 impl Offerings {
-    /// Refreshes the cache by awaiting `query`, unless it was refreshed recently. A failed query
-    /// also counts as a refresh, so that an unresponsive provider does not delay every pass.
+    /// Refreshes the cache by awaiting `query`, unless the cache was refreshed recently. A failed
+    /// query also counts as a refresh, so that an unresponsive provider does not delay every run of
+    /// a controller.
     pub(crate) async fn refresh(
         &self,
         clock: &Clock,

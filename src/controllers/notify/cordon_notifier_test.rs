@@ -54,7 +54,7 @@ async fn cordons_and_uncordons_are_notified_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn only_latest_change_per_node_is_notified() {
+async fn only_latest_cordon_change_per_node_is_notified() {
     let world = world();
     let mut announcer = announcer(&world);
     cordon(&world, "m-i1", "");

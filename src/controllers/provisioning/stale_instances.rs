@@ -19,7 +19,7 @@ use crate::{
 };
 
 const NAME: &str = "stale-instances";
-/// Minimum interval between passes, even if a deadline is nearer.
+/// Minimum interval between runs of the controller, even if a deadline is nearer.
 const SHORTEST_PERIOD_MS: u64 = 1_000;
 
 /// The controller that fails instances whose machine does not boot or whose agent does not
@@ -51,8 +51,8 @@ impl StaleInstances {
         Self { schedulers, ..self }
     }
 
-    /// Returns the log time at which the instance fails, or `None` while its setup, which has
-    /// separate timeouts, is running.
+    /// Returns the time on the replicated clock at which the instance times out. Returns `None`
+    /// while the machine's setup is running, because setup has separate timeouts.
     fn deadline_ms(&self, fleet: &FleetState, instance: &Instance) -> Option<u64> {
         let settings = fleet.settings();
         let (launched_ms, timeout_ms) =
@@ -118,7 +118,8 @@ impl StaleInstances {
         });
         if let Some(node) = namesake.map(|node| &node.id) {
             return Some(format!(
-                "node {node} has its id and sends heartbeats; `navarch explain node {node}` says why they are not joined"
+                "node {node} has the machine's ID and is sending heartbeats; run `navarch \
+                 explain node {node}` to see why it is not linked to the instance"
             ));
         }
         let names = [instance.id.as_str(), machine];

@@ -73,7 +73,7 @@ async fn machine_that_keeps_booting_fails_at_boot_timeout() {
         world.launched("i1", "a");
         let (minute, reason) = failure(&world, boots_for(u64::MAX)).await;
         assert_eq!(minute, expected);
-        assert!(reason.contains("still reports it as booting"), "{reason}");
+        assert!(reason.contains("still reports the machine as booting"), "{reason}");
     }
 }
 

@@ -11,7 +11,8 @@ use super::sent_launches::SentLaunches;
 /// Returns proposals that fail the unneeded launch requests that no provider has accepted.
 pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
     let fail = |(request, reason): (&Arc<Instance>, &str)| {
-        // Feature level 0 uses `LaunchTimeout`, because release 0.1.0 does not know `Withdrawn`.
+        // At feature level 0, a withdrawn request is recorded as `LaunchTimeout`, because release
+        // 0.1.0 does not know `Withdrawn`.
         let kind =
             if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
         Kind::FailInstance(FailInstance {
@@ -53,7 +54,7 @@ fn unneeded_in<'a>(
     pool: &Pool,
     sent: &SentLaunches,
 ) -> Vec<(&'a Arc<Instance>, &'static str)> {
-    const ENOUGH: &str = "the pool has enough without it";
+    const ENOUGH: &str = "the pool has enough instances without this launch request";
     let counts = fleet.pool_counts(pool.name.as_str());
     if counts.provisioning == 0 {
         return Vec::new();

@@ -35,7 +35,8 @@ fn autoscaler(world: &TestFleet) -> Autoscaler {
     Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default())
 }
 
-/// Returns the proposals that one pass would make. The test's metrics sources respond immediately.
+/// Returns the proposals that one run of the autoscaler would make. The test's metrics sources
+/// respond immediately.
 fn steps(world: &TestFleet) -> Vec<Kind> {
     let (fleet, now_ms) = (world.fleet(), world.now_ms());
     let autoscaler = autoscaler(world);
@@ -249,7 +250,7 @@ async fn missing_utilization_holds_target_instead_of_scaling_down() {
     assert_eq!(pass(&world), 1, "the missing data must be recorded");
     assert_eq!(
         &*world.fleet().pool("a").unwrap().reason,
-        "no fresh utilization (pushed: no unexpired report; heartbeats: no node in service has \
+        "no recent utilization data (pushed: no value was pushed, or the last one has expired; heartbeats: no node in service has \
          reported utilization recently): holding 3"
     );
     world.advance(30).await;
@@ -264,7 +265,7 @@ async fn missing_utilization_holds_target_instead_of_scaling_down() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_scales_on_utilization_from_logged_digest() {
+async fn new_leader_autoscales_on_utilization_from_replicated_heartbeat_digest() {
     let mut world = running(scaled(1, 6), 3, 90.0);
     world.reconcile(&mut Digest::new(Arc::clone(&world.liveness)));
     world.new_session();
@@ -369,7 +370,10 @@ async fn panicking_custom_autoscaler_affects_only_its_pool() {
         let pool = fleet.pool(name).unwrap();
         (pool.target, pool.reason.to_string())
     };
-    assert_eq!(target_and_reason("a"), (1, "x-breaks: it panicked, no luck: holding 1".to_owned()));
+    assert_eq!(
+        target_and_reason("a"),
+        (1, "x-breaks: the custom autoscaler panicked: no luck: holding 1".to_owned())
+    );
     assert_eq!(
         target_and_reason("b"),
         (3, "x-three: 1 samples: 1 to 3".to_owned()),

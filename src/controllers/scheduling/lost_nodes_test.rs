@@ -114,7 +114,7 @@ async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
         world.run(60).await;
         assert!(!world.is_touched());
         assert_eq!(world.slurm.take_calls(), ["hold n1: no heartbeat"]);
-        let text = "node m-i1 sends no heartbeats, and is neither restarted nor replaced: Slurm reports it as alive and running \
+        let text = "node m-i1 sends no heartbeats, and is neither restarted nor replaced: Slurm reports the node as alive and running \
                     job 17; check the agent on the machine";
         assert_eq!(world.alerts(), [text]);
         assert_eq!(world.fleet.events("alert"), ["alert-firing"], "also with a new leader");
@@ -143,7 +143,10 @@ async fn lost_node_is_not_disrupted_while_scheduler_is_unreachable() {
     world.lose_agent();
     world.run(1_800).await;
     assert!(!world.is_touched());
-    assert!(world.alerts()[0].ends_with("its jobs are unknown (Slurm: slurmctld does not answer)"));
+    assert!(
+        world.alerts()[0]
+            .ends_with("the node's jobs are unknown (Slurm: slurmctld does not answer)")
+    );
     world.slurm.silence(false);
     world.run(15).await;
     assert!(world.is_touched());

@@ -155,7 +155,8 @@ fn action_from_driver_message(message: &str) -> Option<Action> {
 fn recovery(number: u32) -> Action {
     match number {
         0 => Action::None,
-        // These values mean reset, drain peer-to-peer traffic and reset, and reset the bus.
+        // NVML's recovery actions 1, 4 and 6 mean, respectively: reset the GPU; drain peer-to-peer
+        // traffic and reset; reset the bus.
         1 | 4 | 6 => Action::ResetGpu,
         2 | 7 => Action::Reboot,
         // Peer-to-peer traffic must stop before the driver can recommend another action.

@@ -82,7 +82,7 @@ fn load_root_store(path: &PathBuf) -> Result<RootCertStore, HttpOptionsError> {
         roots.add(certificate).map_err(|error| refuse(error.to_string()))?;
     }
     if roots.is_empty() {
-        return Err(refuse("it holds no certificate".to_owned()));
+        return Err(refuse("the file contains no certificate".to_owned()));
     }
     Ok(roots)
 }

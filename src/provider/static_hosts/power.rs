@@ -63,7 +63,8 @@ impl ManagementController {
             "" => String::new(),
             variable => environment(variable).filter(|text| !text.is_empty()).ok_or_else(|| {
                 format!(
-                    "this replica's environment lacks {variable}, the password for {}; set it and restart the replica",
+                    "the environment variable {variable} (the password for {}) is not set on \
+                     this replica; set it and restart the replica",
                     host.bmc_url
                 )
             })?,

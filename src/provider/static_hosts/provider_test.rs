@@ -216,7 +216,8 @@ async fn redfish_powers_on_host_for_launch_and_restarts_it() {
     assert_eq!(*controller.0.lock().unwrap(), ["ForceOn", "ForceRestart"]);
 }
 
-/// Retries until the host is seen as reachable, because host statuses are cached for a few seconds.
+/// Retries until the provider considers the host reachable, because host statuses are cached for a
+/// few seconds.
 async fn until_up<T>(attempt: impl AsyncFn() -> Result<T, ProviderError>) -> T {
     for _ in 0..100 {
         match attempt().await {

@@ -266,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn api_version_is_parsed_only_from_nodes_paths() {
+    fn slurm_api_version_is_parsed_only_from_the_nodes_endpoint_path() {
         assert_eq!(version_of("/slurm/v0.0.42/nodes/"), Some(42));
         assert_eq!(version_of("/slurm/v0.0.45/nodes"), Some(45));
         for other in ["/slurm/v0.0.42/node/{node_name}", "/slurmdb/v0.0.42/nodes/", "/slurm/nodes"]

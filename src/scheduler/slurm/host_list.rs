@@ -32,7 +32,7 @@ pub(super) fn expand(list: &str) -> Result<Vec<String>, String> {
 }
 
 fn too_many() -> String {
-    format!("it has more than {LIMIT} names")
+    format!("the host list has more than {LIMIT} names")
 }
 
 /// Splits a host list at the commas outside brackets.

@@ -206,7 +206,8 @@ impl Job {
     /// Returns Slurm's pending reason if more machines would not help the job.
     fn other_reason(&self, waited: bool) -> Option<String> {
         let is_for_machines = match self.state_reason.as_str() {
-            // A job that was requeued after losing its node has this reason for a few minutes.
+            // A job that was requeued after losing its node has the pending reason `BeginTime` for
+            // a few minutes.
             "BeginTime" => self.restart_cnt.count() > 0,
             // Slurm has not evaluated the job yet, or is about to evaluate it again.
             "None" => waited || self.restart_cnt.count() > 0,

@@ -69,8 +69,8 @@ impl Node {
         }
         SchedulerNode {
             is_there,
-            // The flag appears before `SlurmdTimeout` sets the node DOWN. Source: "Node state
-            // codes" in sinfo(1).
+            // Slurm sets the `NOT_RESPONDING` flag before `SlurmdTimeout` sets the node DOWN.
+            // Source: "Node state codes" in sinfo(1).
             is_responding: is_there && !self.is(&["NOT_RESPONDING"]),
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn future_and_powered_down_nodes_have_no_machine() {
+    fn slurm_nodes_in_future_or_powered_down_state_have_no_machine() {
         assert!(describe(&["IDLE", "DYNAMIC_NORM"], "").is_there);
         for state in [&["FUTURE"][..], &["IDLE", "CLOUD", "POWERED_DOWN"]] {
             assert!(!describe(state, "").is_there, "{state:?}");

@@ -68,8 +68,9 @@ impl ExistingResources {
         Ok(true)
     }
 
-    /// Returns the scenario's configuration that contains every pool with machines, ignoring
-    /// retiring pools. A killed run may have left any of the scenario's configurations applied.
+    /// Returns the scenario's configuration that contains every pool with machines, ignoring pools
+    /// that are being removed. A run that was killed may have left any of the scenario's
+    /// configurations applied.
     ///
     /// # Errors
     ///
@@ -141,8 +142,9 @@ fn with_machines(pool: &PoolInfo) -> String {
     }
 }
 
-/// Returns whether an instance record may have a machine. A rejected launch request leaves a record
-/// without one. An unanswered request is detected through its pool, which cannot be removed.
+/// Returns whether an instance record may have a machine. The record of a rejected launch request
+/// has none. A launch request that got no response is detected separately, because it prevents its
+/// pool from being removed.
 fn has_machine(instance: &InstanceInfo) -> bool {
     match instance.state() {
         InstanceState::Terminated => false,
@@ -296,7 +298,7 @@ assertions: [{lost_nodes: 0}]
     }
 
     #[test]
-    fn cleanup_accepts_only_leftover_pools_from_the_same_scenario() {
+    fn live_scenario_cleanup_accepts_only_leftover_pools_from_the_same_scenario() {
         let scenario = parse(SCENARIO, "s.yaml").unwrap();
         let retiring = |name| PoolInfo { retiring: true, ..pool(name, 1) };
         let table = [

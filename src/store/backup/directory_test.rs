@@ -7,7 +7,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::backup::testing::{chunks_of, files, snapshot_of};
 
-/// 2026-12-18T05:00:00Z.
+/// The time at which the tests start: 2026-12-18T05:00:00Z.
 const START_MS: u64 = 1_797_570_000_000;
 
 struct Fixture {

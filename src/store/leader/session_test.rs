@@ -12,7 +12,7 @@ use crate::{
     testing::{START_MS, TestGroup},
 };
 
-/// The replica ID and session ID of each pass.
+/// The replica ID and leader session ID of each controller run.
 type Passes = Arc<Mutex<Vec<(u64, u64)>>>;
 
 /// A controller that records each of its passes.
@@ -149,7 +149,8 @@ async fn session_opens_only_after_quorum_confirms_leader() {
     assert_eq!(fixture.leadership_state(2), LeadershipState::Following);
 }
 
-/// A leader that missed the interruption would keep proposing under a fenced session forever.
+/// A leader that did not notice that it briefly lost leadership would keep proposing under its old
+/// session, and every proposal would be rejected.
 #[tokio::test(flavor = "current_thread")]
 async fn session_is_reopened_after_leadership_is_lost_and_quickly_regained() {
     let fixture = Fixture::start();
@@ -225,7 +226,7 @@ async fn lease_check_fails_without_quorum_or_after_session_closes() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn log_time_is_continuous_across_failover() {
+async fn replicated_clock_is_continuous_across_failover() {
     let fixture = Fixture::start();
     fixture.group.group.elect(Some(ReplicaId(1)));
     fixture.group.advance(100).await;

@@ -253,7 +253,7 @@ async fn heartbeats_stop_on_kill_or_termination_and_resume_on_revive() {
     let kill = format!("/v1/admin/instances/{}/kill", ids[0]);
     assert_eq!(cloud.send(Method::POST, &kill, &[], "").await.status, 200);
     assert_eq!(cloud.delete(&ids[1]).await.status, 202);
-    // This step lets any in-flight heartbeat arrive first.
+    // Advancing the clock by a millisecond first lets any in-flight heartbeat arrive.
     cloud.time.advance(Duration::from_millis(1)).await;
     received.lock().unwrap().heartbeats.clear();
     eventually(&cloud.time, async || received.lock().unwrap().heartbeats.len() > 3).await;

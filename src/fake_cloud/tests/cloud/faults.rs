@@ -67,7 +67,7 @@ async fn delayed_commit_takes_effect_after_delay_or_on_retry() {
 }
 
 #[tokio::test]
-async fn rate_limit_error_before_and_no_capacity_faults_launch_nothing() {
+async fn injected_rate_limit_server_error_and_no_capacity_faults_launch_no_machine() {
     let cloud = Cloud::start().await;
     for (kind, expected) in [
         ("rate_limited", (429, "rate_limited")),
@@ -86,7 +86,7 @@ async fn rate_limit_error_before_and_no_capacity_faults_launch_nothing() {
 }
 
 #[tokio::test]
-async fn error_after_fault_launches_machine_but_returns_500() {
+async fn injected_error_after_commit_launches_the_machine_but_returns_500() {
     let cloud = Cloud::start().await;
     cloud.faults(plan("error_after", 0)).await;
     assert_eq!(cloud.order("i", &body("p", "l4-1x")).await.error(), (500, "internal"));

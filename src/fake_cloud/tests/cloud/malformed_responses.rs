@@ -174,5 +174,8 @@ async fn provider_tls_trusts_only_the_configured_ca_file() {
     let refused = list_types(&other.cert.pem()).await.unwrap_err();
     assert!(refused.contains("cannot reach the provider"), "{refused}");
     let refused = list_types("no certificate").await.unwrap_err();
-    assert!(refused.contains("ca.pem cannot be used: it holds no certificate"), "{refused}");
+    assert!(
+        refused.contains("ca.pem cannot be used: the file contains no certificate"),
+        "{refused}"
+    );
 }

@@ -33,10 +33,11 @@ use super::{
 };
 use crate::Sample;
 
-/// How long a pass waits for a response before it uses the previous result. The query keeps
-/// running.
+/// How long the autoscaler waits for a Prometheus response before it uses the previous result. The
+/// query keeps running.
 const RESPONSE_WAIT: Duration = Duration::from_secs(1);
-/// The maximum number of cached server clients. Any excess belongs to outdated configurations.
+/// The maximum number of cached Prometheus clients, one per pool. Any clients beyond this number
+/// belong to outdated configurations.
 const MAX_SERVERS: usize = MAX_POOLS;
 
 /// A metrics source that runs each pool's queries against a Prometheus server. Any result other
@@ -204,7 +205,7 @@ impl MetricsSource for Prometheus {
             enabled.then(|| self.refresh(request, spec, metric))
         });
         let answers = join_all(queries.iter().flatten().map(CachedQuery::answered));
-        // A late response is used by the next pass.
+        // A response that arrives after the timeout is used by the next run of the autoscaler.
         let _ = self.clock.timeout(RESPONSE_WAIT, answers).await;
         let [utilization, pending_jobs, queue_depth] =
             queries.each_ref().map(|cached| latest_value(cached.as_ref(), fleet, now_ms));

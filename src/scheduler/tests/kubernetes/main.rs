@@ -232,7 +232,8 @@ async fn evictions_respect_budgets(cluster: &Cluster, scheduler: &Kubernetes) {
     cluster.admin_request("GET", &format!("{PODS}/daemon"), Value::Null).await;
 }
 
-/// Checks that eviction does not succeed while a small Pod is still terminating.
+/// Checks that eviction does not succeed while a reschedulable Pod without GPUs is still
+/// terminating.
 async fn eviction_waits_for_small_pods(cluster: &Cluster, scheduler: &Kubernetes) {
     run_pod(cluster, "busy", pod("small", "ReplicaSet", 0)).await;
     assert!(work(scheduler, "busy").await.is_empty());
@@ -241,7 +242,7 @@ async fn eviction_waits_for_small_pods(cluster: &Cluster, scheduler: &Kubernetes
         assert_eq!(why, "still terminating: Pod default/small");
         assert_eq!(work(scheduler, "busy").await, ["Pod default/small"]);
     }
-    // The Pod also counts as work on a node that only an operator has cordoned.
+    // The terminating Pod also keeps the node busy if only an operator has cordoned the node.
     scheduler.release("busy").await.unwrap();
     let cordon = |is: bool| json!({ "spec": { "unschedulable": is } });
     cluster.admin_request("PATCH", "/api/v1/nodes/busy", cordon(true)).await;
@@ -291,7 +292,7 @@ async fn listings_have_several_pages(cluster: &Cluster, scheduler: &Kubernetes) 
         add_node(cluster, &format!("n{number}")).await;
     }
     let snapshot = scheduler.snapshot().await.unwrap();
-    // This is one node more than the page size.
+    // The cluster has 251 nodes, one more than fits in a page of a list response.
     assert_eq!(snapshot.nodes.len(), 251);
 }
 
@@ -303,5 +304,8 @@ async fn auth_errors_include_remedy(cluster: &Cluster) {
     let scheduler = cluster.scheduler(&cluster.token().await);
     cluster.revoke_permissions().await;
     let refused = scheduler.snapshot().await.unwrap_err();
-    assert!(has_remedy(&refused, "apply deploy/kubernetes/scheduler.yaml"), "{refused}");
+    assert!(
+        has_remedy(&refused, "deploy/kubernetes/scheduler.yaml and apply that file"),
+        "{refused}"
+    );
 }
