@@ -1,9 +1,7 @@
 //! Tests against the local Docker daemon. They are skipped if there is no daemon or no static
 //! busybox to build an image from.
 
-use std::{
-    process::{Command, Stdio, id},
-};
+use std::process::{Command, Stdio, id};
 
 use navarch_host::Clock;
 use navarch_proto::fleet::ProviderSpec;
