@@ -229,7 +229,7 @@ fn restricted_libraries_are_used_only_by_their_crates() {
 }
 
 #[test]
-fn fleet_depends_on_no_runtime_network_or_randomness() {
+fn fleet_crate_has_no_async_runtime_network_or_randomness_dependency() {
     for used in package("fleet").normal_dependencies() {
         assert!(!["tokio", "tonic", "rand"].contains(&used), "fleet must not depend on {used}");
     }
@@ -250,7 +250,7 @@ fn testing_crate_lists_every_library_of_the_workspace() {
 }
 
 #[test]
-fn planted_bugs_are_in_no_default_build() {
+fn deliberately_injected_bugs_are_excluded_from_default_builds() {
     const FEATURE: &str = "planted-bugs";
     for package in packages() {
         let name = &package.name;

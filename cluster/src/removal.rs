@@ -91,7 +91,7 @@ mod tests {
 
     /// A snapshot from before a replica was added must not look like its removal.
     #[test]
-    fn membership_is_authoritative_only_for_replicas_added_at_an_earlier_log_index() {
+    fn raft_membership_can_show_removal_only_of_replicas_added_before_its_log_index() {
         let at = |index: Option<u64>| {
             let log_id = index.map(|index| LogId::new(LeaderId::new(1, 1), index));
             StoredMembership::new(log_id, Membership::default())

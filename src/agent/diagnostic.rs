@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn diagnostic_gets_command_id_but_not_agent_environment() {
+    async fn diagnostic_process_receives_the_command_id_but_not_the_agents_environment_variables() {
         let outcome = shell("env; pwd", LONG).await;
         assert!(outcome.output.contains("NAVARCH_COMMAND_ID=command-7\n"), "{}", outcome.output);
         assert!(outcome.output.ends_with("\n/\n"), "{}", outcome.output);

@@ -75,7 +75,7 @@ pub(super) async fn execute(
     let is_pending = until_idle(shared, command, elapsed).await;
     shared.set_repair_wait(None);
     if !is_pending {
-        return Outcome::failed("canceled: the node is back in service");
+        return Outcome::failed("the repair was canceled because the node is back in service");
     }
     shared.resets_gpus.store(true, Ordering::Release);
     if let Err(error) = shared.probe.release().await {

@@ -218,8 +218,8 @@ impl Call {
             return Ok(());
         }
         Err(Status::unavailable(
-            "this replica belongs to no group yet: use another replica, which can add this one \
-             with `navarch replica add`",
+            "this replica belongs to no group yet: use a replica that is already a member, which \
+             can add this replica with `navarch replica add`",
         ))
     }
 }

@@ -111,7 +111,8 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
     let until = breaker.override_until.map(|at| at.to_string()).unwrap_or_default();
     let effect = if open { "stop" } else { "resume; heartbeat timeouts restart now" };
     let text = format!(
-        "the breaker of {} is forced {} until {until}: loss detection and replacements {effect}",
+        "the circuit breaker of {} is forced {} until {until}: node loss detection and node \
+         replacements {effect}",
         target.describe(),
         breaker.r#override
     );

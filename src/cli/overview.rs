@@ -47,7 +47,7 @@ impl Overview {
                  docs/runbook.md",
             ),
             Outlook::NoLeader => (
-                "the replica that responded knows no leader, so writes through it fail".to_owned(),
+                "the responding replica has no known leader, so its writes fail".to_owned(),
                 "query the other replicas, and start those that are down; see \"The majority is \
                  lost\" in docs/runbook.md",
             ),
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn status_answered_by_a_follower_omits_reachable_count_and_replication_progress() {
+    fn status_answered_by_a_follower_omits_replica_reachability_and_replication_progress() {
         let mut overview = overview();
         let replicas =
             (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn require_majority_fails_without_quorum_or_leader() {
+    fn status_with_require_majority_flag_fails_without_quorum_or_leader() {
         let mut overview = overview();
         assert!(overview.require_majority().is_ok());
         overview.group.replicas[0].state = "unreachable".to_owned();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn status_shows_adopt_mode_on_first_line() {
+    fn status_first_line_shows_that_launches_are_paused_while_adopting_existing_machines() {
         let mut overview = overview();
         overview.fleet.adopt_mode = Some(api::AdoptMode {
             adopted: 3,
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn status_warns_about_agents_configured_with_one_replica() {
+    fn status_warns_about_agents_configured_with_only_one_replica_address() {
         let mut overview = overview();
         overview.fleet.single_replica_nodes = 7;
         overview.fleet.single_replica_node_ids = vec!["n-1".to_owned(), "n-2".to_owned()];

@@ -288,7 +288,11 @@ impl FleetState {
 
     /// Builds a rejection outcome and logs its event, unless that repeats the previous event.
     fn refuse(&self, refusal: Refusal, context: &mut Context<'_>) -> Outcome {
-        debug_assert!(!context.has_events(), "validate first, then mutate");
+        debug_assert!(
+            !context.has_events(),
+            "a rejected proposal emitted events; validation must finish before the state is \
+             changed"
+        );
         if let Some(event) = refusal.event
             && !self.journal.last().is_some_and(|last| event.repeats(last))
         {

@@ -17,7 +17,7 @@ pub enum SnapshotFileError {
     #[error(transparent)]
     State(#[from] SnapshotError),
     /// The state machine rejected the entry that starts adopt mode.
-    #[error("the state of the snapshot cannot be restored: {0}")]
+    #[error("the fleet state in the snapshot cannot be restored: {0}")]
     Refused(String),
 }
 

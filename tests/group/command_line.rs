@@ -105,7 +105,7 @@ async fn warned_of_agents_that_know_one_replica(group: &Group, servers: &str) {
     }
     report(&group.client().unwrap(), "safe", api::HealthStatus::Unhealthy).await;
     let (_, cli_output) = run(servers, "uncordon safe");
-    assert!(cli_output.contains("its unhealthy verdict is cleared"), "{cli_output}");
+    assert!(cli_output.contains("the node's unhealthy status is cleared"), "{cli_output}");
     let (_, cli_output) = run(servers, "status");
     assert!(
         cli_output
@@ -115,7 +115,7 @@ async fn warned_of_agents_that_know_one_replica(group: &Group, servers: &str) {
 }
 
 #[tokio::test]
-async fn cli_scales_cordons_uncordons_and_terminates_machines() {
+async fn cli_can_scale_a_pool_and_cordon_uncordon_and_terminate_its_machines() {
     let turn = Turn::take().await;
     let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned).into();
     let fleet = FleetFile { server, sections: POOL_WITH_AGENTS.to_owned() };

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_phantom_and_duplicate_set_elements_each_fail_only_their_own_check() {
+    fn set_checker_reports_lost_never_added_and_duplicate_elements_separately() {
         type Row<'a> = (&'a [(&'a str, u64)], [Verdict; 3]);
         let table: [Row<'_>; 7] = [
             (&[("kept", 1)], [Held, Held, Held]),
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn set_check_result_is_unknown_without_a_scan_of_the_set() {
+    fn set_checker_result_is_unknown_if_the_set_was_never_read() {
         let recorder = Recorder::default();
         let add = Operation::Add { set: "s".to_owned(), element: "a".to_owned() };
         recorder.invoke(0, 0, add).ok(1, None, None);

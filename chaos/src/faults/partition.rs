@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn each_partition_cuts_exactly_its_links() {
+    fn each_network_partition_fault_cuts_only_the_expected_links_between_replicas() {
         assert_eq!(
             cut(PartitionScope::LeaderInMinority, 1, &[2, 0]),
             ["r1>r2", "r2>r1", "r2>r3", "r3>r2"]

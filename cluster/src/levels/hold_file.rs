@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_level_hold_is_persisted() {
+    fn newest_setting_that_blocks_or_allows_feature_level_upgrades_is_persisted() {
         let directory = tempfile::tempdir().unwrap();
         let file = HoldFile::open(directory.path());
         assert_eq!(file.get(), hold(0, false));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_feature_level_hold_file_counts_as_an_active_hold() {
+    fn feature_level_upgrades_are_blocked_if_the_file_with_that_setting_is_damaged() {
         let directory = tempfile::tempdir().unwrap();
         HoldFile::open(directory.path()).learn(&hold(1, false)).unwrap();
         let path = directory.path().join("level-hold");

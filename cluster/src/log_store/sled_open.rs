@@ -114,7 +114,7 @@ impl UnverifiedLog {
             found.take(group, next)?;
         }
         if found.last < found.unverified.checkpoint.durable {
-            return Err(found.damaged("the log ends early"));
+            return Err(found.damaged("the log ends before the last synced entry"));
         }
         Ok(found)
     }

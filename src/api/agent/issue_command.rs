@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_clears_the_verdict_unless_keep_verdict_is_set() {
+    fn uncordon_clears_the_unhealthy_status_unless_the_caller_chooses_to_keep_it() {
         let keeps = |request| match proposal(request, String::new(), 0).unwrap() {
             Kind::UncordonNode(uncordon) => uncordon.keep_verdict,
             kind => panic!("{kind:?}"),

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn agent_intervals_round_up_to_at_least_one_second() {
+    fn heartbeat_and_health_check_intervals_round_up_to_whole_seconds() {
         for (ms, seconds) in [(0, 1), (1, 1), (1_000, 1), (1_001, 2), (60_000, 60)] {
             let settings = Settings {
                 health_check_interval_ms: ms,

@@ -24,7 +24,10 @@ pub(crate) async fn end_adoption(
     if request.dry_run {
         return match view.fleet.adoption() {
             Some(_) => Ok(Answer { message, index: view.index }),
-            None => Err(Status::failed_precondition("the fleet is not in adopt mode")),
+            None => Err(Status::failed_precondition(
+                "the fleet is not in adopt mode (the mode that follows a snapshot restore), so \
+                 there is nothing to end",
+            )),
         };
     }
     // The safety checks apply only while adopt mode is active. A retried request must still be

@@ -100,8 +100,8 @@ pub(super) fn check_kept(fleet: &FleetState, since: u64) -> Result<(), Status> {
     let first = fleet.first_event_index();
     if since.saturating_add(1) < first {
         return Err(Status::out_of_range(format!(
-            "events after {since} are no longer kept; the oldest is {first}: resume from there, \
-             accepting that some events are missed"
+            "events after {since} are no longer kept; the oldest is {first}: resume from that \
+             event, and the events in between will be missed"
         )));
     }
     Ok(())

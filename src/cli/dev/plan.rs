@@ -287,8 +287,8 @@ impl Plan {
              changed"
         ))
         .help(format!(
-            "start it with --replicas {replicas} --port {port}, choose another --data-dir, \
-                 or remove {directory} to start over"
+            "start the group with --replicas {replicas} --port {port}, choose another \
+             --data-dir, or remove {directory} to start over"
         ))
     }
 }

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn temporary_group_uses_free_ports_below_ephemeral_range() {
+    fn temporary_raft_group_uses_free_ports_below_the_ephemeral_port_range() {
         let plan = free_plan(Path::new("/tmp/group")).unwrap();
         let ports: Vec<_> = plan.ports().into_iter().map(|(port, _)| port).collect();
         assert_eq!(ports.len(), 2 * usize::from(REPLICAS));

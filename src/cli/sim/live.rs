@@ -64,8 +64,9 @@ impl LiveArguments {
             "scenario {name} takes {duration} in live mode, which exceeds the --longest limit of \
              {longest}"
         );
-        Err(Failure::usage(message)
-            .help(format!("omit --live to run it in simulated time, or pass --longest {duration}")))
+        Err(Failure::usage(message).help(format!(
+            "omit --live to run the scenario in simulated time, or pass --longest {duration}"
+        )))
     }
 
     /// Runs a scenario live, keeping its files in `folder` or in a temporary directory.

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn end_adoption_forecast_lists_affected_resources_and_omits_empty_sections() {
+    fn preview_of_ending_machine_adoption_lists_affected_resources_and_omits_empty_sections() {
         let forecast = api::EndAdoptionResponse {
             pools: vec![api::PoolForecast {
                 name: "training".to_owned(),

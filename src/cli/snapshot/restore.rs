@@ -55,7 +55,7 @@ impl RestoreArguments {
         if !self.yes_take_over {
             let question = format!(
                 "the snapshot's original group must be permanently shut down, because the new \
-                 group takes over every machine of cluster {cluster_id}"
+                 group will manage every machine of cluster {cluster_id}"
             );
             confirm(&question, "take-over", "--yes-take-over").await?;
         }

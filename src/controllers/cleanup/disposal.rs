@@ -55,7 +55,8 @@ impl<'a> Disposal<'a> {
                 Some(Obstacle::Drain(node.id.clone(), Some(Box::new(drain(node, machine)))))
             }
             SchedulingState::Cordoned => Some(Obstacle::Kept(format!(
-                "its node {} is cordoned; drain or uncordon it to have the machine terminated",
+                "the machine's node {} is cordoned; drain or uncordon the node to have the \
+                 machine terminated",
                 node.id
             ))),
             SchedulingState::Draining(drain) if !drain.drained => {

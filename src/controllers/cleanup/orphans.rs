@@ -85,7 +85,7 @@ impl SweepState {
         let (why, step) = match obstacle {
             Obstacle::Kept(why) => (why, None),
             Obstacle::Drain(node, step) => {
-                let why = format!("its node {node} is draining");
+                let why = format!("the machine's node {node} is draining");
                 self.draining.push(node);
                 (why, step.map(|step| *step))
             }

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn launches_queued_during_a_pause_stay_rate_limited_after_it() {
+    async fn launches_queued_while_provider_calls_are_paused_stay_rate_limited_after_the_pause() {
         let fake = FakeClock::new(0);
         let clock = Clock::fake(Arc::clone(&fake));
         let cloud: Arc<dyn Provider> = Arc::new(ScriptedCloud::new(clock.clone()));

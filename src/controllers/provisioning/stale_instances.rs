@@ -85,20 +85,26 @@ impl StaleInstances {
         let progress = self.set_ups.progress(&instance.id);
         let reason = match (&progress, self.boot_watch.boot(instance)) {
             (Some(Progress::Done { .. }), _) => {
-                format!("{no_agent} its last set-up command, which should start the agent")
+                format!(
+                    "{no_agent} the machine's last set-up command, which should start the agent"
+                )
             }
-            (_, Boot::Running(_)) => format!("{no_agent} {provider} reporting it as running"),
+            (_, Boot::Running(_)) => {
+                format!("{no_agent} {provider} reporting the machine as running")
+            }
             (_, Boot::Booting) => still_booting(instance, boot_s),
             (_, Boot::Gone(_)) => {
                 format!(
-                    "no agent registered, and {provider} has reported it as gone for {timeout_s} s"
+                    "no agent registered, and {provider} has reported the machine as gone for \
+                     {timeout_s} s"
                 )
             }
             (_, Boot::Unknown(error)) => {
                 let error = if error.is_empty() { error } else { format!(": {error}") };
                 let waited_s = boot_s + timeout_s;
                 format!(
-                    "no agent registered within {waited_s} s of the launch, and its state at {provider} is unknown{error}"
+                    "no agent registered within {waited_s} s of the launch, and the machine's \
+                     state at {provider} is unknown{error}"
                 )
             }
         };
@@ -138,7 +144,9 @@ impl StaleInstances {
             }
             let id = &instance.id;
             match self.in_use(fleet, instance, now_ms) {
-                Some(why) => report.fail(format!("instance {id} has no agent, but is kept: {why}")),
+                Some(why) => report.fail(format!(
+                    "instance {id} has no registered agent, but is not terminated: {why}"
+                )),
                 None => steps.push(Kind::FailInstance(FailInstance {
                     instance_id: id.to_string(),
                     kind: FailureKind::Stale.into(),

@@ -103,7 +103,7 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
+async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_scheduler() {
     // The first case tries a restart first, and the second replaces the machine immediately.
     for repair in [vec![], vec!["reset-gpu".to_owned()]] {
         let mut world = Fixture::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
@@ -127,7 +127,7 @@ async fn lost_node_that_responds_to_scheduler_keeps_its_job() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn job_started_just_before_cordon_protects_lost_node() {
+async fn lost_node_is_not_disrupted_if_a_job_started_just_before_the_cordon() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.lose_agent();
     world.run(5).await;
@@ -153,7 +153,7 @@ async fn lost_node_is_not_disrupted_while_scheduler_is_unreachable() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn wait_for_jobs_starts_when_lost_node_stops_responding_to_scheduler() {
+async fn timeout_for_jobs_on_a_lost_node_starts_when_the_node_stops_responding_to_the_scheduler() {
     let mut world = Fixture::new(pool("a", 10, 10)).await;
     world.slurm.run("n1", &["job 17"]);
     world.lose_agent();

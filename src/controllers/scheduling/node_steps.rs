@@ -117,7 +117,7 @@ fn drained(
 fn resumed(node: &Node, scheduler: &str) -> Kind {
     Kind::UncordonNode(UncordonNode {
         node_id: node.id.as_str().to_owned(),
-        reason: format!("resumed in {scheduler}"),
+        reason: format!("an operator resumed the node in {scheduler}"),
         ..UncordonNode::default()
     })
 }

@@ -282,7 +282,9 @@ impl Pass {
                 Ok(()) => report.steps += 1,
                 Err(why) => {
                     let (name, node) = (view.name, &seen.name);
-                    report.fail(format!("{name} node {node}, whose machine is gone: {why}"));
+                    report.fail(format!(
+                        "cannot remove {name} node {node}, whose machine is gone: {why}"
+                    ));
                 }
             }
         }

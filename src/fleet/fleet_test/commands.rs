@@ -134,7 +134,7 @@ fn invalid_command_acknowledgements_are_rejected() {
 }
 
 #[test]
-fn open_and_finished_commands_are_bounded_per_node() {
+fn numbers_of_unfinished_and_finished_commands_are_bounded_per_node() {
     let mut fleet = fleet();
     for number in 0..MAX_OPEN_COMMANDS {
         fleet.accept(queue(&number.to_string()));

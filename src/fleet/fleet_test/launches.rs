@@ -168,7 +168,7 @@ fn changed_launch_configuration_or_retry_clears_launch_backoff() {
 }
 
 #[test]
-fn relaunches_are_limited_per_hour_but_growth_is_not() {
+fn hourly_launch_limit_applies_to_replacement_launches_but_not_to_pool_growth() {
     let mut fleet = fleet();
     let now = |fleet: &Fleet| LogTime::from_ms(fleet.now_ms);
     let left = |fleet: &Fleet| {

@@ -59,7 +59,7 @@ fn snapshot_uses_the_oldest_format_that_represents_the_state() {
 }
 
 #[test]
-fn proposals_with_new_fields_require_a_higher_level() {
+fn proposals_with_new_fields_require_a_higher_feature_level() {
     assert_eq!([required_level(&pause(0)), required_level(&pause(1))], [0, 1]);
     assert_eq!([required_level(&raise(1)), required_level(&raise(2))], [0, 1]);
     let scale = |reason: &str| {
@@ -78,7 +78,7 @@ fn proposals_with_new_fields_require_a_higher_level() {
 }
 
 #[test]
-fn pause_stores_its_expiry_and_rejects_a_stale_resume() {
+fn pool_pause_stores_its_expiry_and_resume_with_an_old_revision_is_rejected() {
     let mut fleet = Fleet::configured();
     let until_ms = fleet.now_ms + 1_000;
     fleet.accept(pause(until_ms));
@@ -97,7 +97,7 @@ fn pause_stores_its_expiry_and_rejects_a_stale_resume() {
 }
 
 #[test]
-fn cordon_cancels_a_drain_from_level_1() {
+fn cordon_cancels_a_drain_from_feature_level_1() {
     for (level, expected) in [(0, "draining"), (1, "cordoned")] {
         let mut fleet = Fleet::configured();
         fleet.accept(register_plain("n"));
@@ -113,7 +113,7 @@ fn cordon_cancels_a_drain_from_level_1() {
 }
 
 #[test]
-fn spec_applied_event_lists_changes_unless_the_diff_is_stale() {
+fn configuration_applied_event_lists_changes_unless_the_diff_is_stale() {
     let mut fleet = Fleet::configured();
     fleet.accept(raise(1));
     let mut apply = |max_nodes: u32, compared_revision: u64| {
@@ -137,7 +137,7 @@ fn spec_applied_event_lists_changes_unless_the_diff_is_stale() {
 }
 
 #[test]
-fn boot_timeout_and_boot_records_require_level_2() {
+fn boot_timeout_and_boot_records_require_feature_level_2() {
     let settings = Settings { boot_timeout_ms: 1, ..Settings::default() };
     let spec = FleetSpec { settings: Some(settings), ..FleetSpec::default() };
     let apply = Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), ..Default::default() });
@@ -148,7 +148,7 @@ fn boot_timeout_and_boot_records_require_level_2() {
 }
 
 #[test]
-fn rejection_keeps_its_released_wording_until_level_2() {
+fn rejection_message_keeps_the_previous_releases_wording_below_feature_level_2() {
     let mut fleet = Fleet::configured();
     let report = RecordPoolMetrics { pool: "a".to_owned(), ..RecordPoolMetrics::default() };
     let released =

@@ -33,7 +33,7 @@ fn register_at(node: &str, provider: &str, gpus: usize) -> Kind {
 }
 
 #[test]
-fn node_joins_by_machine_id_despite_provider_mismatch_from_level_1() {
+fn node_is_linked_to_instance_by_machine_id_despite_provider_mismatch_from_feature_level_1() {
     for (level, expected) in [(0, None), (1, Some("i1".to_owned()))] {
         for launched_first in [true, false] {
             let mut fleet = fleet(level);
@@ -89,7 +89,7 @@ fn machine_with_fewer_gpus_than_expected_is_unhealthy() {
 }
 
 #[test]
-fn failed_driver_quarantines_no_gpus_from_level_2() {
+fn gpu_driver_failure_quarantines_no_gpus_from_feature_level_2() {
     for (level, rule, quarantined) in
         [(1, GPU_DRIVER_CHECK, 8), (2, GPU_DRIVER_CHECK, 0), (2, "boot", 8)]
     {

@@ -121,7 +121,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn random_histories_keep_invariants_across_snapshot_and_level_change(
+    fn random_proposal_sequences_keep_invariants_across_snapshot_and_feature_level_change(
         steps in prop::collection::vec(step(), 1..160),
         cut in 0..160_usize,
         raised_at in prop_oneof![Just(0), 0..200_usize],

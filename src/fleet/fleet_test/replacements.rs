@@ -47,7 +47,7 @@ fn size_and_occupancy(fleet: &Fleet) -> (u32, u32) {
 }
 
 #[test]
-fn instance_and_its_replacement_count_once_in_pool_size_and_twice_in_occupancy() {
+fn instance_and_its_replacement_count_once_in_pool_size_but_twice_toward_max_nodes() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "g1");
     fleet.accept(replacement("i2", "i1"));
@@ -158,7 +158,7 @@ fn machine_with_quarantined_gpu_is_rejected_for_a_week() {
 
 /// A provider may offer the same faulty machine again as soon as it is terminated.
 #[test]
-fn bad_gpu_backoff_doubles_until_a_good_machine_clears_it() {
+fn launch_backoff_doubles_per_machine_with_quarantined_gpu_until_a_good_machine_launches() {
     for requested_region in ["eu", ""] {
         let mut fleet = Fleet::configured();
         running(&mut fleet, "i1", "bad");
@@ -211,7 +211,7 @@ fn quarantine_applies_when_agent_registers_before_launch_is_recorded() {
 }
 
 #[test]
-fn forgive_releases_a_quarantined_gpu_and_logs_the_actor() {
+fn releasing_a_gpu_from_quarantine_logs_who_released_it() {
     let mut fleet = Fleet::configured();
     let forgive = |uuid: &str, reason: &str| {
         let (uuid, reason) = (uuid.to_owned(), reason.to_owned());
@@ -283,7 +283,7 @@ fn orphan(id: &str, provider_ref: &str, report_only: bool) -> Kind {
 }
 
 #[test]
-fn orphan_machine_is_recorded_as_a_terminating_instance() {
+fn provider_machine_without_a_record_is_recorded_as_a_terminating_instance() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "g1");
     assert_eq!(fleet.reject(orphan("o1", "m-i1", false)), RejectionCode::Stale);

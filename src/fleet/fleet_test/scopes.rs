@@ -75,7 +75,7 @@ fn events_record_their_pool_even_after_the_node_is_deleted() {
 }
 
 #[test]
-fn scoped_view_hides_other_pools_commands_and_shared_breaker_reasons() {
+fn pool_scoped_view_hides_commands_of_other_pools_and_reasons_of_shared_circuit_breakers() {
     let (mut fleet, scope) = fleet();
     let cordon = |id: &str, command_id: &str| {
         Kind::CordonNode(CordonNode {
@@ -130,7 +130,7 @@ fn quarantined_gpu_keeps_its_pool_after_the_instance_is_dropped() {
 }
 
 #[test]
-fn scoped_view_hides_backoffs_caused_by_other_pools() {
+fn pool_scoped_view_hides_launch_backoffs_caused_by_other_pools() {
     let (mut fleet, scope) = fleet();
     for (number, pool) in ["b", "b", "a"].into_iter().enumerate() {
         let id = format!("refused-{number}");

@@ -114,7 +114,7 @@ fn with_breakers(fleet: &mut Fleet) {
 }
 
 #[test]
-fn restored_snapshot_has_same_hash_and_behavior() {
+fn restored_snapshot_has_same_hash_and_behavior_as_the_original_state() {
     let mut fleet = full();
     let snapshot = bytes(&fleet.state);
     let restored = FleetState::read_snapshot(&mut snapshot.as_slice()).unwrap();

@@ -141,7 +141,7 @@ proptest! {
 }
 
 #[test]
-fn failed_node_becomes_a_spare_after_a_spare_from_another_pool_replaces_it() {
+fn failed_node_becomes_a_spare_node_once_uncordoned_if_a_spare_node_replaced_it() {
     let mut fleet = fleet();
     fleet.accept(fail("m4"));
     fleet.accept(activate("m2", "b"));
@@ -162,7 +162,7 @@ fn failed_node_becomes_a_spare_after_a_spare_from_another_pool_replaces_it() {
 }
 
 #[test]
-fn spare_stays_a_spare_when_its_drain_is_canceled() {
+fn spare_node_remains_in_reserve_when_its_drain_is_canceled() {
     let node_id = "m2".to_owned();
     let drain = |for_verdict| {
         Kind::DrainNode(DrainNode { node_id: node_id.clone(), for_verdict, ..Default::default() })

@@ -39,7 +39,7 @@ fn two_nodes() -> Fleet {
 }
 
 #[test]
-fn health_history_deduplicates_events_and_rejects_verdicts_based_on_an_old_revision() {
+fn health_history_deduplicates_events_and_rejects_updates_based_on_an_old_revision() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1), xid(1), xid(2)])));
     fleet.advance(1_000);
@@ -127,7 +127,7 @@ fn health_history_is_bounded_per_kind_and_by_age() {
 }
 
 #[test]
-fn forgetting_a_node_drops_its_health_history() {
+fn deleting_a_node_deletes_its_health_history() {
     let mut fleet = two_nodes();
     fleet.accept(Kind::RecordVerdict(reporting("n", vec![xid(1)])));
     let forget = navarch_proto::fleet::ForgetNode { node_id: "n".to_owned() };
@@ -149,7 +149,7 @@ fn with_remarks(node: &str, remarks: &[RuleRemark]) -> Kind {
 }
 
 #[test]
-fn rule_notices_are_logged_at_most_once_an_hour() {
+fn health_rule_warnings_are_logged_at_most_once_an_hour() {
     let mut fleet = two_nodes();
     let both =
         [remark(RuleRemarkKind::Failed, "broken"), remark(RuleRemarkKind::Shadowed, "trial")];

@@ -352,7 +352,7 @@ impl Provider for AwsProvider {
             // EC2 reports a successful dry run as this error.
             Err(error) if has_code(&error, &["DryRunOperation"]) => Some(Ok(())),
             Err(error) => Some(Err(error)),
-            Ok(_) => Some(Err(ProviderError::Unanswered("DryRun is unsupported".to_owned()))),
+            Ok(_) => Some(Err(ProviderError::Unanswered("EC2 ignored DryRun".to_owned()))),
         }
     }
 

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn cordon_owner_is_derived_from_node_state_and_reason() {
+    fn slurm_node_state_and_reason_determine_who_cordoned_the_node() {
         let of = |state: &[&str], reason: &str| {
             let node = describe(state, reason);
             (node.cordoned_by_us, node.cordoned_by_others)
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_responding_unless_flagged_not_responding() {
+    fn slurm_node_counts_as_responding_unless_it_has_the_not_responding_flag() {
         assert!(describe(&["ALLOCATED"], "").is_responding);
         assert!(describe(&["MIXED", "DRAIN"], "navarch: no heartbeat").is_responding);
         assert!(!describe(&["ALLOCATED", "NOT_RESPONDING"], "").is_responding);

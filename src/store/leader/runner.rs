@@ -121,7 +121,9 @@ async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report
     }
     if let Err(error) = leader.settle().await {
         let mut report = Report::default();
-        report.fail(format!("the outcome of an earlier step is still unknown: {error}"));
+        report.fail(format!(
+            "the outcome of an earlier write by this controller is still unknown: {error}"
+        ));
         return report;
     }
     let reconciled = AssertUnwindSafe(controller.reconcile(leader)).catch_unwind().await;

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replacements_with_open_breaker_are_counted_separately() {
+    fn node_replacements_made_while_the_circuit_breaker_is_open_are_counted_separately() {
         let event = |index: u64, kind: &str, field: &str| api::FleetEvent {
             index,
             kind: kind.to_owned(),

@@ -13,7 +13,7 @@ pub(super) fn explain(
 ) -> Result<ExplainResponse, Status> {
     let instance = fleet.find_instance(id).ok_or_else(|| {
         Status::not_found(format!(
-            "there is no instance {id:?}; `navarch instance list` shows them"
+            "there is no instance {id:?}; `navarch instance list` shows all instances"
         ))
     })?;
     let since = when(instance.state_since, now);
@@ -77,7 +77,8 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
         InstanceState::PendingRegistration => registration(fleet, instance, now),
         InstanceState::Running => "nothing".to_owned(),
         InstanceState::Terminating => {
-            "the provider to confirm the termination; the request is repeated until it does"
+            "the provider to confirm the termination; the request is repeated until the provider \
+             confirms"
                 .to_owned()
         }
         InstanceState::Failed if instance.may_have_machine() => {

@@ -66,7 +66,7 @@ fn breakers(
         let breaker = fleet.breaker(&key)?;
         let forced = breaker.force(now);
         let word = match (breaker.is_open(now), forced.is_some()) {
-            (true, false) => "stopped by the breaker of",
+            (true, false) => "stopped by the circuit breaker of",
             (true, true) => "stopped, because an operator manually opened the circuit breaker of",
             (false, true) => "allowed, because an operator manually closed the circuit breaker of",
             (false, false) => return None,

@@ -179,11 +179,11 @@ fn unjoined(fleet: &FleetState, node: &Node) -> String {
     };
     let owners: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
     if owners.is_empty() {
-        return "none: it is a standalone node, which matches no instance record".to_owned();
+        return "none: the node is standalone and matches no instance record".to_owned();
     }
     format!(
         "none, although a machine with this id was launched at {}: the agent reports the \
-         provider {:?}; start it with --provider",
+         provider {:?}; start the agent with --provider",
         owners.join(" and "),
         &*node.provider
     )
@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(flavor = "current_thread")]
-    async fn explain_still_shows_unhealthy_verdict_after_a_healthy_report() {
+    async fn node_explanation_still_shows_unhealthy_status_after_a_healthy_report() {
         let group = TestGroup::new();
         let (store, _) = group.leading(1);
         let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();

@@ -36,8 +36,10 @@ pub(super) fn explain(
     );
     if !spec.spares_from.is_empty() {
         let ready = fleet.ready_spares(&spec.spares_from).count();
-        findings
-            .push(finding("shared spares", format!("{ready} ready in pool {}", spec.spares_from)));
+        findings.push(finding(
+            "shared spares",
+            format!("{ready} spare nodes are ready in pool {}", spec.spares_from),
+        ));
     }
     findings.extend(drift(fleet, spec));
     findings.extend(launches(fleet, pool, now));
@@ -79,7 +81,9 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
     let why = if spec.retiring {
         removal(fleet, pool, counts)
     } else if fleet.adoption().is_some() {
-        "the fleet is in adopt mode: no instances are launched or terminated".to_owned()
+        "the fleet is in adopt mode after a snapshot restore: no instances are launched or \
+         terminated"
+            .to_owned()
     } else if pool.paused {
         "an operator paused the pool".to_owned()
     } else if size < target && !pool.held_reason.is_empty() {
@@ -104,7 +108,7 @@ fn summary(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> St
 fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     let left = counts.occupancy();
     let waits = if fleet.adoption().is_some() {
-        "nothing is terminated while the fleet is in adopt mode"
+        "nothing is terminated while the fleet is in adopt mode after a snapshot restore"
     } else if pool.paused {
         "an operator paused the pool"
     } else if left == 0 {
@@ -247,7 +251,7 @@ fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
         let next = if *until > now {
             format!("the next launch is {}", when(*until, now))
         } else {
-            "trying a single instance now".to_owned()
+            "launching a single trial instance now".to_owned()
         };
         let text = format!(
             "{machines} never became ready ({place}); {next}. The most recent failure was \

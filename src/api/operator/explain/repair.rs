@@ -63,14 +63,14 @@ pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<Strin
             }
         },
         RepairStep::Due if repair.action == RepairAction::Replace => {
-            "the instance is replaced as soon as the disruption budget, cost budget and breakers \
-             allow it"
+            "the instance is replaced as soon as the disruption budget, cost budget and circuit \
+             breakers allow"
                 .to_owned()
         }
         RepairStep::Due => {
             format!(
-                "{name}: the node is drained first, as soon as the disruption budget and \
-                 breakers allow it"
+                "{name}: the node is drained first, as soon as the disruption budget and circuit \
+                 breakers allow"
             )
         }
         RepairStep::Draining => format!("{name} will start once the node is drained"),

@@ -76,7 +76,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
 }
 
 #[test]
-fn all_deadlines_are_met_to_the_second_over_a_simulated_day() {
+fn controllers_meet_every_deadline_to_the_second_over_a_simulated_day() {
     // The runtime has no timer or I/O driver, which proves that the controllers use only the fake
     // clock.
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
