@@ -21,8 +21,7 @@ pub mod frame;
 mod gpu_metrics;
 pub mod timestamp;
 
-/// The `navarch` protobuf package. Modules are nested like the protobuf packages, because the
-/// generated code relies on that layout.
+/// Package `navarch`; the nesting follows the packages, which the generated code relies on.
 #[allow(clippy::all, reason = "generated code")]
 pub mod navarch {
     tonic::include_proto!("navarch");

@@ -30,7 +30,7 @@ assertions:
   - at: 0s
     within: 2m
     pool: {name: training, healthy: 4}
-  - name: the policy marks the node unhealthy immediately
+  - name: the policy calls the node unhealthy at once
     at: 3m
     within: 5s
     pool: {name: training, healthy: 3}
@@ -38,17 +38,17 @@ assertions:
     at: 3m
     within: 11m
     pool: {name: training, size: 4, healthy: 4}
-  - name: the fatal XID causes exactly one replacement
+  - name: by one machine
     at: 14m
     replacements: 1
-  - name: a recoverable XID causes no replacement
+  - name: a recoverable XID replaces nothing
     at: 18m
     replacements: 1
-  - name: a failing health check causes a second replacement
+  - name: a failing check does
     at: 18m
     within: 11m
     replacements: 2
-  - name: the pool ends with four healthy machines
+  - name: and the pool is whole again
     pool: {name: training, target: 4, size: 4, healthy: 4}
   - machines_bought: 6
   - lost_nodes: 0

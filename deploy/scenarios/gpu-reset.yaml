@@ -19,17 +19,17 @@ assertions:
     at: 20m
     within: 5m
     event: {kind: command-finished, count: 1}
-  - name: the node returns to service after the reset
+  - name: and the node is back
     at: 25m
     pool: {name: training, size: 4, healthy: 4}
-  - name: the reset and the reboot cause no additional launch
+  - name: after a reset and a restart no machine was launched
     at: 1h20m
     machines_bought: 5
-  - name: the machine is terminated after its third fault
+  - name: the third fault costs the machine
     at: 1h30m
     within: 1h
     event: {kind: instance-terminated, count: 1}
-  - name: the replacement machine stays healthy
+  - name: in the end everything serves
     at: 3h
     throughout: 1h
     pool: {name: single, size: 1, healthy: 1}

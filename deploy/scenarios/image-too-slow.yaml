@@ -20,14 +20,14 @@ timeline:
         pools:
           training: {provider: cloud, instance_type: h100-8x, region: eu, min_nodes: 2, max_nodes: 4}
 assertions:
-  - name: at most eight machines are launched in the first two hours
+  - name: a few machines are paid for, and not twelve an hour
     at: 2h
     machines_bought: {max: 8}
-  - name: the event log records a launch backoff
+  - name: the journal says that the next one waits
     at: 0s
     within: 1h
     event: {kind: launch-backoff}
-  - name: the pool becomes healthy once the timeout is longer
+  - name: with a longer time-out the pool comes up
     at: 2h
     within: 2h
     pool: {name: training, size: 2, healthy: 2}

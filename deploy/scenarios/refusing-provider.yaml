@@ -18,11 +18,11 @@ timeline:
   - {at: 25m, scale: {pool: training, nodes: 5, hold: 2h}}
   - {at: 1h20m, cloud_fault_ends: {provider: ours}}
 assertions:
-  - name: the pool reaches its target while the first provider rejects requests
+  - name: the pool has what it was scaled to, while the first provider refuses
     at: 25m
     within: 15m
     pool: {name: training, size: 5, healthy: 5}
-  - name: the pool keeps its five healthy machines
+  - name: it keeps that
     at: 45m
     throughout: 1h15m
     pool: {name: training, size: 5, healthy: 5}

@@ -28,20 +28,20 @@ timeline:
   - at: 9m
     fail: {pool: training, nodes: 5, how: xid, xid: 79, mended_by: replace}
 assertions:
-  - name: a thousand machines are healthy within five minutes
+  - name: a thousand machines in five minutes
     at: 0s
     within: 5m
     pool: {name: training, size: 1000, healthy: 1000}
-  - name: each provider supplies about half of the machines
+  - name: from both providers
     at: 5m
     instances: {provider: south, count: {min: 450, max: 550}}
-  - name: every failed machine is replaced
+  - name: all that failed is replaced
     at: 9m
     within: 20m
     pool: {name: training, size: 1000, healthy: 1000}
-  - name: only silent and vanished nodes are marked as lost
+  - name: silent and vanished nodes are lost, the others are not
     lost_nodes: {min: 10, max: 20}
-  - name: exactly one replacement is launched for each failed machine
+  - name: one machine for each that failed
     machines_bought: 1025
   - peak: {pool: training, max: 1050}
   - nothing_bought_twice: true

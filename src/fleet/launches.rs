@@ -10,7 +10,6 @@ use crate::{
     model::{BackoffKey, Instance, InstanceState, LaunchFailures, LaunchPlace, Pool},
     state::FleetState,
     time::LogTime,
-    wording::wording,
 };
 
 const HOUR_MS: u64 = 3_600_000;
@@ -46,9 +45,10 @@ impl FleetState {
         let LaunchFailures { reason, since, until, .. } = failures;
         let machines = failures.in_a_row();
         if *until > now {
-            return Some(wording!(
-                self.level(),
-                launches_paused(machines, place, reason, until.to_timestamp(), pool)
+            return Some(format!(
+                "{machines} never served ({place}; the last: {reason}); the next is ordered after {}, or at \
+                 once with `navarch pool retry {pool}`",
+                until.to_timestamp()
             ));
         }
         let is_tried = |one: &&Arc<Instance>| {
@@ -58,7 +58,10 @@ impl FleetState {
                 && one.launch_place() == *place
         };
         let tried = self.instances_in_pool(pool).find(is_tried)?;
-        Some(wording!(self.level(), waiting_for_trial_launch(&tried.id, machines, place, reason)))
+        Some(format!(
+            "{} has to serve first: {machines} never served ({place}; the last: {reason})",
+            tried.id
+        ))
     }
 
     /// Returns an instance that became ready at the location after the failures and has stayed
@@ -123,8 +126,7 @@ impl FleetState {
         refused.max_by_key(|one| one.state_since)
     }
 
-    /// Returns whether the instance is running and its node is not lost and has no active unhealthy
-    /// verdict.
+    /// Returns whether the instance is running and its node is neither lost nor latched unhealthy.
     pub(crate) fn is_healthy(&self, instance: &Instance) -> bool {
         instance.state == InstanceState::Running
             && self

@@ -24,7 +24,6 @@
 //! | `journal` | the event log |
 //! | `event` | [`EventKind`], the kinds of fleet event |
 //! | `level` | [`required_level`], each proposal's feature level |
-//! | `wording/` | stored texts that differ between feature levels |
 //! | `outcome` | [`Applied`], [`ApplyFault`] |
 //! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
 
@@ -59,7 +58,6 @@ mod time;
 mod tokens;
 mod view;
 mod wire;
-mod wording;
 
 #[cfg(test)]
 mod fleet_test;

@@ -18,10 +18,9 @@ use crate::{
     },
     state::{FleetState, Session},
     time::LogTime,
-    wording::wording,
 };
 
-/// Queries for the replicated clock, the leader session and the configuration.
+/// Time, session, configuration.
 impl FleetState {
     /// The time of the last entry.
     pub fn log_time(&self) -> LogTime {
@@ -58,7 +57,11 @@ impl FleetState {
     /// launches and terminates nothing.
     pub fn superseded(&self) -> Option<String> {
         (self.superseded_ms > 0).then(|| {
-            wording!(self.level(), superseded(LogTime::from_ms(self.superseded_ms).to_timestamp()))
+            format!(
+                "a group that was restored from a snapshot at {} manages the machines of this fleet: nothing is bought or \
+                 given back here; stop these replicas",
+                LogTime::from_ms(self.superseded_ms).to_timestamp()
+            )
         })
     }
 
@@ -83,14 +86,14 @@ impl FleetState {
     }
 }
 
-/// Queries for nodes.
+/// Nodes.
 impl FleetState {
     /// Returns the node with this id.
     pub fn node(&self, id: &str) -> Option<&Arc<Node>> {
         self.nodes.get(id)
     }
 
-    /// Returns the ID of the node with this number, which identifies the node in heartbeat digests.
+    /// Returns the id of the node with this digest number.
     pub fn node_by_number(&self, number: NodeNumber) -> Option<&NodeId> {
         self.nodes.by_number(number)
     }
@@ -172,7 +175,7 @@ impl FleetState {
     }
 }
 
-/// Queries for node health.
+/// Health.
 impl FleetState {
     /// Returns a node's recent health events, if it reported any.
     pub fn history(&self, node: &str) -> Option<&Arc<NodeHistory>> {
@@ -201,7 +204,7 @@ impl FleetState {
     }
 }
 
-/// Queries for instances.
+/// Instances.
 impl FleetState {
     /// Returns the instance with this id.
     pub fn instance(&self, id: &str) -> Option<&Arc<Instance>> {
@@ -256,8 +259,8 @@ impl FleetState {
         self.instances.occupying(provider)
     }
 
-    /// Returns the launch backoff for a provider, region and instance type, which may have expired.
-    /// If `key` has no region, backoffs caused by quarantined GPUs in any region apply.
+    /// Returns the backoff for a provider, region and instance type, which may have expired. If
+    /// `key` has no region, bad-GPU backoffs from every region apply.
     pub fn backoff(&self, key: &BackoffKey) -> Option<Backoff> {
         let exact = self.backoffs.get(key).copied();
         if !key.region.is_empty() {
@@ -294,7 +297,7 @@ impl FleetState {
     }
 }
 
-/// Queries for pools.
+/// Pools.
 impl FleetState {
     /// Returns the pool with this name.
     pub fn pool(&self, name: &str) -> Option<&Arc<Pool>> {
@@ -317,7 +320,7 @@ impl FleetState {
     }
 }
 
-/// Queries for node commands.
+/// Commands.
 impl FleetState {
     /// Returns the command with this id.
     pub fn command(&self, id: &str) -> Option<&Arc<NodeCommand>> {
@@ -341,7 +344,7 @@ impl FleetState {
     }
 }
 
-/// Queries for the event log.
+/// The event log.
 impl FleetState {
     /// The fleet events after an index, oldest first, at most `limit`.
     pub fn events_since(&self, index: u64, limit: usize) -> impl Iterator<Item = &Arc<FleetEvent>> {
@@ -371,7 +374,7 @@ impl FleetState {
     }
 }
 
-/// Queries for the stored outcomes of API requests.
+/// Outcomes of requests.
 impl FleetState {
     /// Returns whether an outcome is stored under this request id, even for a different payload.
     pub fn remembers(&self, key: &RequestKey) -> bool {

@@ -38,10 +38,7 @@ impl PolicyError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReportError {
     /// The report has too many events.
-    #[error(
-        "the health report has {count} events, but at most {limit} are allowed: send several \
-         reports"
-    )]
+    #[error("{count} events in one report, and at most {limit} are allowed: send several reports")]
     TooManyEvents {
         /// Number of events in the report.
         count: usize,
@@ -50,8 +47,7 @@ pub enum ReportError {
     },
     /// The report has too many check results.
     #[error(
-        "the health report has {count} check results, but at most {limit} are allowed: send \
-         several reports"
+        "{count} check results in one report, and at most {limit} are allowed: send several reports"
     )]
     TooManyResults {
         /// Number of check results in the report.
@@ -73,8 +69,8 @@ pub enum ReportError {
     },
     /// A metric's name or value is too long.
     #[error(
-        "the {what} of metric `{metric}` of event {position} has {bytes} bytes, and at most \
-         {limit} are allowed: put long text in the event's message instead"
+        "the {what} of metric `{metric}` of event {position} has {bytes} bytes, and at most {limit} are allowed: put \
+         text into the message"
     )]
     MetricTooLong {
         /// Zero-based index of the event in the report.

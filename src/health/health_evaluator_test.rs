@@ -32,10 +32,9 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
     }
 }
 
-/// A policy can fail to compile when the leader runs an older version than the replica that
-/// accepted the policy.
+/// This happens when the leader runs an older version than the replica that accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn if_health_policy_does_not_compile_checks_still_apply_and_events_are_rated_degraded() {
+async fn uncompilable_policy_keeps_check_results_and_degrades_events() {
     use HealthStatus::{Degraded, Healthy, Unhealthy};
 
     let fleet = skewed();

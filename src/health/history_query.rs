@@ -86,9 +86,7 @@ impl HistoryQueries {
             return Ok(number);
         }
         if queries.len() == MAX_QUERIES {
-            return Err(format!(
-                "the health policy has more than {MAX_QUERIES} distinct history queries"
-            ));
+            return Err(format!("more than {MAX_QUERIES} distinct history queries in one policy"));
         }
         queries.push(query);
         Ok(queries.len() - 1)
@@ -124,23 +122,18 @@ fn read(
             (kind, Some(window))
         }
         (HistoryFunction::Since, _) => {
-            return Err((
-                target,
-                "`since` takes one argument, the kind of event, as in `history.since(\"xid\")`"
-                    .to_owned(),
-            ));
+            return Err((target, "write `history.since(\"xid\")`: one kind of event".to_owned()));
         }
         (HistoryFunction::Count | HistoryFunction::Distinct, _) => {
-            let form = "this function takes a kind of event and a time window, as in \
-                 `history.count(\"xid\", \"24h\")`";
+            let form = "write `history.count(\"xid\", \"24h\")`: a kind of event and a window";
             return Err((target, form.to_owned()));
         }
     };
     let (kind, code) = read_kind(kind)?;
     let distinct = function == HistoryFunction::Distinct;
     if distinct && (kind != HealthEventType::Xid || code.is_some()) {
-        let hint = "`distinct` counts different XID numbers, so it accepts only \"xid\"; use `count` \
-             for other events";
+        let hint =
+            "`distinct` counts different XID numbers, so it takes \"xid\" alone; use `count`";
         return Err((target, hint.to_owned()));
     }
     let window_ms = window.map_or(Ok(RETAIN_HISTORY_MS), read_window)?;

@@ -23,8 +23,7 @@ pub(super) struct ReportEvaluation<'a> {
     evaluation: Evaluation,
     /// Index of the next event in the report.
     next: usize,
-    /// Events that were derived from the previous event in the report and have not been evaluated
-    /// yet.
+    /// Events converted from the previous report event that are not evaluated yet.
     upgraded: std::vec::IntoIter<HealthEvent>,
 }
 

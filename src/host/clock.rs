@@ -55,7 +55,7 @@ impl Clock {
         Self(Source::Fake(fake))
     }
 
-    /// Returns the current monotonic time.
+    /// Monotonic time now.
     #[allow(clippy::disallowed_methods, reason = "this is the clock that all others go through")]
     pub fn now(&self) -> Instant {
         match &self.0 {
@@ -103,8 +103,8 @@ impl Clock {
         self.timeout_at(self.now() + limit, future).await
     }
 
-    /// Runs `future` until it completes or `deadline` passes. If the future is ready and the
-    /// deadline has also passed, the future's result is returned.
+    /// Runs `future` until `deadline` at most; a future that is ready wins over a deadline that has
+    /// passed.
     pub async fn timeout_at<F: Future>(
         &self,
         deadline: Instant,

@@ -3,8 +3,7 @@ use std::{
     time::Duration,
 };
 
-/// A point in monotonic time, measured from an origin that is specific to the clock that produced
-/// it.
+/// A point of monotonic time, counted from an origin that only its clock knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(pub(crate) Duration);
 

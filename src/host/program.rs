@@ -83,8 +83,7 @@ impl Group {
 impl Drop for Group {
     fn drop(&mut self) {
         if let Some(group) = self.0 {
-            // The error is ignored: the kill usually fails because the process group has already
-            // exited.
+            // This usually fails because the group has already exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
     }

@@ -77,7 +77,7 @@ impl TaskHandle {
         self.0.abort();
     }
 
-    /// Returns a handle that can abort the task but not wait for it.
+    /// A handle that can only abort.
     pub fn abort_handle(&self) -> AbortHandle {
         self.0.abort_handle()
     }

@@ -25,7 +25,7 @@ pub struct PoolView {
     pub origins: Origins,
     /// The time from a launch request until the machine is ready, in milliseconds.
     pub provisioning_delay_ms: u64,
-    /// The current time on the replicated clock, in milliseconds since the Unix epoch.
+    /// The current log time, in milliseconds since the Unix epoch.
     pub now_ms: u64,
 }
 
@@ -33,11 +33,11 @@ pub struct PoolView {
 /// empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Origins {
-    /// Where the utilization value came from.
+    /// The source of the utilization.
     pub utilization: String,
-    /// Where the pending job count came from.
+    /// The source of the pending job count.
     pub pending_jobs: String,
-    /// Where the queue depth came from.
+    /// The source of the queue depth.
     pub queue_depth: String,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn with_origin(metric: &str, origin: &str) -> String {
 /// A pool's utilization at one point in time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sample {
-    /// The time of the sample on the replicated clock, in milliseconds since the Unix epoch.
+    /// The log time of the sample, in milliseconds since the Unix epoch.
     pub at_ms: u64,
     /// The utilization in percent.
     pub utilization: f64,

@@ -32,9 +32,8 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
                 tracing::warn!(
                     differences = changes.len(),
                     first = changes[0],
-                    "this replica's configuration file differs from the fleet's current \
-                     configuration, which remains in effect; run `navarch apply` to apply the \
-                     file"
+                    "this replica's file differs from the fleet's configuration, which remains \
+                     in effect; run `navarch apply` to change it"
                 );
             }
             return;

@@ -50,8 +50,7 @@ struct Memory {
 /// The last heartbeat received from a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LastHeartbeat {
-    /// Time of the heartbeat in milliseconds on the replicated clock, or 0 if no heartbeat arrived
-    /// in this leader session.
+    /// Log time of the heartbeat in milliseconds, or 0 if none arrived in this session.
     pub seen_ms: u64,
     /// The heartbeat interval last assigned to the node in milliseconds, or 0 if none was assigned.
     pub told_interval_ms: u32,
@@ -78,7 +77,7 @@ impl LastHeartbeat {
 pub struct DigestLine {
     /// The node's number.
     pub number: u32,
-    /// Time of the last heartbeat, in milliseconds on the replicated clock.
+    /// Log time of the last heartbeat, in milliseconds.
     pub seen_ms: u64,
     /// Mean GPU utilization in percent, or [`UTILIZATION_UNKNOWN`].
     pub utilization: u8,
@@ -252,18 +251,17 @@ impl Liveness {
                 .then_some(heartbeat.utilization),
         });
         let logged = fleet.last_seen(number);
-        // If the timestamps are equal, the in-memory heartbeat is preferred. Below feature level 2,
-        // the Raft log may store that timestamp with an older utilization value.
+        // On equal timestamps the in-memory value wins, because below feature level 2 the log may
+        // pair that time with an older utilization.
         logged.into_iter().chain(in_memory).max_by_key(|seen| seen.at)
     }
 
-    /// Returns the time of a node's last heartbeat in milliseconds on the replicated clock, or 0 if
-    /// there was none.
+    /// Returns the log time of a node's last heartbeat in milliseconds, or 0 if there was none.
     pub fn last_seen_ms(&self, fleet: &FleetState, number: NodeNumber) -> u64 {
         self.last_seen(fleet, number).map_or(0, |seen| seen.at.as_ms())
     }
 
-    /// Returns when the leader session opened, in milliseconds on the replicated clock.
+    /// Returns the log time at which the session opened, in milliseconds.
     pub fn session_opened_ms(&self) -> u64 {
         self.lock().session_opened_ms
     }
@@ -309,8 +307,7 @@ pub fn timeout_ms(settings: &Settings, assigned_interval_ms: u32) -> u64 {
     settings.heartbeat_timeout_ms.max(u64::from(assigned_interval_ms).saturating_mul(3))
 }
 
-/// If one GPU's utilization is unknown, the node's utilization is unknown too, because that GPU may
-/// be busy.
+/// One unknown GPU makes the node's utilization unknown, because that GPU may be the busy one.
 fn mean_utilization(metrics: &NodeMetrics) -> u8 {
     let gpus = &metrics.gpu_metrics;
     match gpus.iter().map(GpuMetrics::known_utilization).sum::<Option<f64>>() {

@@ -19,8 +19,7 @@ const RANGE: Range<u16> = 20_000..32_000;
 /// Maximum number of ports to try.
 const TRIES: usize = 1_000;
 
-/// Number of most recently chosen ports that stay reserved. Each reservation uses a file
-/// descriptor.
+/// How many of the most recently chosen ports stay reserved. Each takes a file descriptor.
 const MAX_RESERVATIONS: usize = 128;
 
 static RESERVATIONS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());

@@ -82,8 +82,7 @@ fn join(values: &[(u16, IVec)], decompressor: &mut RecordDecompressor) -> Result
         parts = Some(part.parts);
         encoded.extend_from_slice(&part.body);
     }
-    // The decoded entries keep this buffer alive, so its unused capacity is released to save
-    // memory.
+    // The decoded entries keep this buffer alive, so spare capacity would be wasted.
     encoded.shrink_to_fit();
     match parts {
         Some(parts) if usize::from(parts) == values.len() => Ok(Bytes::from(encoded)),

@@ -36,8 +36,7 @@ pub(super) enum Novelty {
     Duplicate,
 }
 
-/// Groups the kernel log lines that the driver writes for a single fault. Such a group is called a
-/// burst.
+/// Groups the lines that the driver logs for one fault.
 #[derive(Debug, Default)]
 pub(super) struct Bursts {
     /// Tracked bursts, ordered from least to most recently active.

@@ -55,8 +55,7 @@ pub(crate) async fn register_node(
         request: Some(request),
         request_id: call.context.request_id.to_string(),
     };
-    // The state snapshot is released before proposing. Otherwise the state machine would have to
-    // copy the data that it changes.
+    // Holding a view during the proposal would force the state machine to copy the data it changes.
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     let fleet = call.api.store.view().fleet;
@@ -142,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn heartbeat_and_health_check_intervals_round_up_to_whole_seconds() {
+    fn agent_intervals_round_up_to_at_least_one_second() {
         for (ms, seconds) in [(0, 1), (1, 1), (1_000, 1), (1_001, 2), (60_000, 60)] {
             let settings = Settings {
                 health_check_interval_ms: ms,

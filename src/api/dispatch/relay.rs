@@ -31,8 +31,7 @@ use crate::{
 /// forwarding replica, and run the same handlers as direct calls.
 #[derive(Default)]
 pub struct RelayedCalls {
-    /// The API is set after construction, because it depends on the replica, which owns this
-    /// handler.
+    /// Set late, because the API depends on the replica, which owns this handler.
     ready: OnceLock<Arc<Api>>,
 }
 
@@ -70,7 +69,7 @@ impl RelayedCalls {
         let checked = principal(api, &call).and_then(|principal| {
             if !route.admits(&principal) {
                 return Err(Status::permission_denied(format!(
-                    "{} is no longer authorized to call {}",
+                    "{} may not call {} any more",
                     principal.name(),
                     call.path
                 )));
@@ -109,9 +108,7 @@ async fn mark_delivered(api: &Api, frame: Bytes, timeout: Duration) -> RelayedAn
     let mark = match frame::decode(frame) {
         Ok(mark) => mark,
         Err(problem) => {
-            return failed(Status::internal(format!(
-                "cannot decode a forwarded command delivery record: {problem}"
-            )));
+            return failed(Status::internal(format!("cannot decode a delivery record: {problem}")));
         }
     };
     match deliveries::propose(&api.store, mark, timeout).await {
@@ -146,7 +143,7 @@ async fn record_administration(
         Ok(record) => record,
         Err(problem) => {
             return failed(Status::internal(format!(
-                "cannot decode a forwarded record of an administrative action: {problem}"
+                "cannot decode an administration record: {problem}"
             )));
         }
     };
@@ -183,12 +180,12 @@ fn context(api: &Api, principal: Principal, call: &RelayedCall, timeout: Duratio
     }
 }
 
-/// Returns whether this replica is the leader. If it was just elected, first waits until it is
-/// ready to serve.
+/// Returns whether this replica is the leader, after waiting for a leader session that is still
+/// opening.
 async fn leads(api: &Api, timeout: Duration) -> bool {
     let mut leadership_states = api.store.leadership_states();
     let leadership = api.replica().leadership();
-    // Raft reports the election slightly before the replica starts to initialize as leader.
+    // Raft reports the election slightly before the leader session starts to open.
     let opening = |leadership_state: &LeadershipState| match leadership_state {
         LeadershipState::Leading { .. } => false,
         LeadershipState::Opening => true,
@@ -200,7 +197,7 @@ async fn leads(api: &Api, timeout: Duration) -> bool {
 }
 
 fn not_relayed(call: &RelayedCall) -> RelayedAnswer {
-    failed(Status::internal(format!("{} cannot be forwarded to the leader", call.path)))
+    failed(Status::internal(format!("{} cannot be forwarded", call.path)))
 }
 
 fn no_effect(reason: &str) -> RelayedAnswer {

@@ -82,8 +82,7 @@ impl Route {
         Self { role: TokenRole::Viewer, scope_rule: ScopeRule::View, ..self }
     }
 
-    /// Marks a method that changes only the object named in its request `Q`, so that pool-scoped
-    /// tokens may call it.
+    /// Marks a method that changes only the subject of its request `Q`.
     const fn for_pools<Q: HasSubject>(self) -> Self {
         Self { scope_rule: ScopeRule::Subject(subject::<Q>), ..self }
     }
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn method_name_is_resolved_only_for_navarch_rpc_paths() {
+    fn only_navarch_methods_have_a_name() {
         assert_eq!(method_name("/navarch.ControlPlaneService/GetNode"), Some("GetNode"));
         assert_eq!((method_name("/a"), method_name("/b/GetNode")), (None, None));
     }

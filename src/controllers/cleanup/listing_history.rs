@@ -43,8 +43,7 @@ pub(crate) struct Findings {
     pub(crate) orphans: Vec<Machine>,
     /// Instances whose machine is listed as terminated or is missing from two listings.
     pub(crate) absent: Vec<Absence>,
-    /// A warning that is set if so many machines are missing that failing their instances is
-    /// postponed.
+    /// A message, if so many machines are missing that acting on them is postponed.
     pub(crate) mass_absence: Option<String>,
 }
 
@@ -214,8 +213,8 @@ impl ListingHistory {
         }
         let mass = (is_mass && too_soon).then(|| {
             format!(
-                "the provider's machine list is missing {} of {expected} machines: waiting {} s \
-                 before treating them as gone",
+                "its listing lacks {} of {expected} machines: waiting {} s before treating them \
+                 as gone",
                 missing.len(),
                 window.as_secs()
             )

@@ -66,8 +66,7 @@ impl Orphans {
         }
         if stopped > 0 {
             report.summary = format!(
-                "{stopped} machines are missing from provider {name}, but will not be replaced \
-                 while a circuit breaker is open or about to open"
+                "{stopped} machines of {name} are gone, and breakers stop their replacement"
             );
         }
         let _ = leader.apply_steps(steps, report).await;
@@ -93,8 +92,7 @@ fn gone(instance: &Instance, is_certain: bool, ended: Option<&Machine>) -> Kind 
         format!("provider {provider} reports that machine {machine} was terminated")
     } else {
         format!(
-            "provider {provider} no longer has machine {machine}: it was missing from the \
-             machine list twice, and a lookup by ID did not find it"
+            "provider {provider} no longer has its machine {machine}: two listings lack it, and it is not found by its id"
         )
     };
     let kind = if is_certain { FailureKind::Ended } else { FailureKind::Vanished };

@@ -11,16 +11,13 @@ use super::sent_launches::SentLaunches;
 /// Returns proposals that fail the unneeded launch requests that no provider has accepted.
 pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
     let fail = |(request, reason): (&Arc<Instance>, &str)| {
-        // At feature level 0, a withdrawn request is recorded as `LaunchTimeout`, because release
-        // 0.1.0 does not know `Withdrawn`.
+        // Feature level 0 uses `LaunchTimeout`, because release 0.1.0 does not know `Withdrawn`.
         let kind =
             if fleet.level() > 0 { FailureKind::Withdrawn } else { FailureKind::LaunchTimeout };
         Kind::FailInstance(FailInstance {
             instance_id: request.id.to_string(),
             kind: kind.into(),
-            reason: format!(
-                "the launch request was withdrawn before a provider accepted it: {reason}"
-            ),
+            reason: format!("withdrawn before a provider accepted it: {reason}"),
             instance_revision: 0,
             ended_ms: 0,
         })
@@ -56,7 +53,7 @@ fn unneeded_in<'a>(
     pool: &Pool,
     sent: &SentLaunches,
 ) -> Vec<(&'a Arc<Instance>, &'static str)> {
-    const ENOUGH: &str = "the pool has enough instances without this launch request";
+    const ENOUGH: &str = "the pool has enough without it";
     let counts = fleet.pool_counts(pool.name.as_str());
     if counts.provisioning == 0 {
         return Vec::new();
@@ -66,7 +63,7 @@ fn unneeded_in<'a>(
         if pool.paused {
             Some("an operator paused the pool")
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
-            Some("the requested provider is in observe mode, which does not launch machines")
+            Some("its provider is in observe mode")
         } else {
             // A withdrawal is final even before it is committed, whatever the pool needs now.
             withdrawn.contains(&request.id).then_some(ENOUGH)

@@ -101,9 +101,7 @@ async fn register(
                     "registration was rejected"
                 );
             }
-            Err(error) => {
-                tracing::debug!(node = machine.id, %error, "simulated agent failed to register")
-            }
+            Err(error) => tracing::debug!(node = machine.id, %error, "cannot register"),
         }
         shared.clock.sleep(backoff.next_delay(rand::random())).await;
     }
@@ -157,9 +155,7 @@ async fn report(shared: &Shared, machine: &Machine, config: &api::NodeConfig) ->
             Err(error) if error.code() == Code::NotFound => {
                 return NotRegistered(error.retry_after());
             }
-            Err(error) => {
-                tracing::debug!(node = machine.id, %error, "simulated agent failed to send a health report")
-            }
+            Err(error) => tracing::debug!(node = machine.id, %error, "a report failed"),
         }
         tokio::select! {
             () = shared.clock.sleep(spread(period, number)) => {}
@@ -197,7 +193,7 @@ async fn process(
                 return NotRegistered(error.retry_after());
             }
             Err(error) => {
-                tracing::debug!(node = machine.id, %error, "simulated agent failed to poll for commands");
+                tracing::debug!(node = machine.id, %error, "cannot poll");
                 shared.clock.sleep(backoff.next_delay(rand::random())).await;
             }
         }

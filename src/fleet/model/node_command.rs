@@ -90,15 +90,15 @@ impl fmt::Display for CommandState {
 /// An input to the command state machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommandStep {
-    /// The command is delivered to an agent that will acknowledge it.
+    /// Handed to an agent that will acknowledge it.
     Deliver,
-    /// The command is delivered to a legacy agent, which never acknowledges commands.
+    /// Handed to an agent that never acknowledges.
     HandOut,
-    /// The agent acknowledged the command as successful.
+    /// Acknowledged as done.
     Succeed,
-    /// The agent acknowledged the command as failed.
+    /// Acknowledged as failed.
     Fail,
-    /// The command's deadline passed.
+    /// Its deadline passed.
     Expire,
 }
 
@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_command_stays_in_the_first_final_state_it_reaches() {
+    fn command_transitions_keep_the_first_final_state() {
         use CommandState::{Delivered, Expired, Failed, Queued, Succeeded};
         // Columns: queued, delivered, succeeded, failed, expired.
         let table = [

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use crate::{time::LogTime, wording::wording};
+use crate::time::LogTime;
 
 /// A node's cordon, drain and termination state. Health reports and missed heartbeats do not change
 /// it.
@@ -36,8 +36,7 @@ pub struct Drain {
 pub(crate) enum SchedulingStep {
     Cordon,
     Uncordon,
-    /// After a repair, undoes the drain that an unhealthy verdict started, but keeps an operator's
-    /// cordon.
+    /// Undoes a drain for a verdict after the repair, but keeps an operator's cordon.
     Restore,
     Drain {
         deadline: Option<LogTime>,
@@ -51,29 +50,10 @@ pub(crate) enum SchedulingStep {
     Terminate,
 }
 
-/// The reason that a step is invalid in a node's scheduling state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum InvalidSchedulingStep {
-    NotCordoned,
-    OtherDrain,
-    /// A reason whose wording is the same at every feature level.
-    Other(&'static str),
-}
-
-impl InvalidSchedulingStep {
-    pub(crate) fn text(self, level: u32) -> &'static str {
-        match self {
-            Self::NotCordoned => wording!(level, nothing_to_uncordon()),
-            Self::OtherDrain => wording!(level, drain_is_not_for_verdict()),
-            Self::Other(text) => text,
-        }
-    }
-}
-
 impl SchedulingState {
     /// The transition table. Returns the state after `step`, which may be unchanged, or the reason
     /// that the step is invalid.
-    pub(crate) fn next(self, step: SchedulingStep) -> Result<Self, InvalidSchedulingStep> {
+    pub(crate) fn next(self, step: SchedulingStep) -> Result<Self, &'static str> {
         match step {
             SchedulingStep::Cordon => self.cordon(),
             SchedulingStep::Uncordon => self.uncordon(),
@@ -81,7 +61,7 @@ impl SchedulingState {
                 Self::Draining(drain) if drain.for_verdict => Ok(drain.before()),
                 Self::Draining(_) => Ok(Self::Cordoned),
                 Self::Active | Self::Cordoned => Ok(self),
-                Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
+                Self::Terminated => Err("is terminated"),
             },
             SchedulingStep::Drain { deadline, for_verdict } => self.drain(deadline, for_verdict),
             SchedulingStep::AcceptDrain => {
@@ -91,42 +71,36 @@ impl SchedulingState {
                 self.draining().map(|drain| Self::Draining(Drain { drained: true, ..drain }))
             }
             SchedulingStep::RefuseDrain => match self.draining()? {
-                Drain { drained: true, .. } => {
-                    Err(InvalidSchedulingStep::Other("is drained already; uncordon it instead"))
-                }
+                Drain { drained: true, .. } => Err("is drained already; uncordon it instead"),
                 drain => Ok(drain.before()),
             },
             SchedulingStep::CancelDrain => match self.draining()? {
-                Drain { for_verdict: false, .. } => Err(InvalidSchedulingStep::OtherDrain),
+                Drain { for_verdict: false, .. } => Err("drains for another reason"),
                 drain => Ok(drain.before()),
             },
             SchedulingStep::Terminate => Ok(Self::Terminated),
         }
     }
 
-    fn cordon(self) -> Result<Self, InvalidSchedulingStep> {
+    fn cordon(self) -> Result<Self, &'static str> {
         match self {
             Self::Active | Self::Cordoned => Ok(Self::Cordoned),
             Self::Draining(drain) => Ok(Self::Draining(Drain { cordoned_before: true, ..drain })),
-            Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
+            Self::Terminated => Err("is terminated"),
         }
     }
 
     /// Uncordons the node. This also cancels a drain, because the caller wants the node to accept
     /// work.
-    fn uncordon(self) -> Result<Self, InvalidSchedulingStep> {
+    fn uncordon(self) -> Result<Self, &'static str> {
         match self {
-            Self::Active => Err(InvalidSchedulingStep::NotCordoned),
+            Self::Active => Err("is neither cordoned nor draining nor latched unhealthy"),
             Self::Cordoned | Self::Draining(_) => Ok(Self::Active),
-            Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
+            Self::Terminated => Err("is terminated"),
         }
     }
 
-    fn drain(
-        self,
-        deadline: Option<LogTime>,
-        for_verdict: bool,
-    ) -> Result<Self, InvalidSchedulingStep> {
+    fn drain(self, deadline: Option<LogTime>, for_verdict: bool) -> Result<Self, &'static str> {
         let fresh = Drain { deadline, for_verdict, ..Drain::default() };
         match self {
             Self::Active => Ok(Self::Draining(fresh)),
@@ -137,16 +111,14 @@ impl SchedulingState {
                 for_verdict: drain.for_verdict && for_verdict,
                 ..drain
             })),
-            Self::Terminated => Err(InvalidSchedulingStep::Other("is terminated")),
+            Self::Terminated => Err("is terminated"),
         }
     }
 
-    fn draining(self) -> Result<Drain, InvalidSchedulingStep> {
+    fn draining(self) -> Result<Drain, &'static str> {
         match self {
             Self::Draining(drain) => Ok(drain),
-            Self::Active | Self::Cordoned | Self::Terminated => {
-                Err(InvalidSchedulingStep::Other("is not draining"))
-            }
+            Self::Active | Self::Cordoned | Self::Terminated => Err("is not draining"),
         }
     }
 }

@@ -9,7 +9,6 @@ use crate::{
     model::CommandStep,
     outcome::Refusal,
     state::FleetState,
-    wording::wording,
 };
 
 use super::shared;
@@ -27,9 +26,9 @@ pub(super) fn apply(
         Ok(CommandResult::Succeeded) => CommandStep::Succeed,
         Ok(CommandResult::Failed) => CommandStep::Fail,
         Ok(CommandResult::Unknown) | Err(_) => {
-            return Err(Refusal::invalid(wording!(
-                state.level(),
-                invalid_command_result(proposal.result)
+            return Err(Refusal::invalid(format!(
+                "{} is no command result; give succeeded or failed",
+                proposal.result
             )));
         }
     };
@@ -39,7 +38,10 @@ pub(super) fn apply(
         .filter(|command| command.node_id == node_id)
         .cloned()
         .ok_or_else(|| {
-            Refusal::not_found(wording!(state.level(), command_not_found(&node_id, &id)))
+            Refusal::not_found(format!(
+                "node {node_id} has no command {id}: it is another node's, was never issued, or ended so long \
+                 ago that it was dropped; do not acknowledge it again"
+            ))
         })?;
     let after = command.state.next(step);
     if after != command.state {

@@ -7,11 +7,9 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     time::{LogTime, ms_or_zero},
-    wording::wording,
 };
 
-/// Marks a lost node as no longer lost. The heartbeat must be newer than the last heartbeat before
-/// the node was declared lost.
+/// Clears a node's loss. The heartbeat must be newer than the last one recorded with the loss.
 pub(super) fn apply(
     proposal: &ClearLost,
     state: &mut FleetState,
@@ -32,18 +30,17 @@ pub(super) fn apply(
     state.nodes.record_heartbeat(node.number, LastSeen { at, utilization: None }, level);
     state.nodes.update(node.id.as_str(), |record| record.liveness = Liveness::Beating);
     let event = Event::new(EventKind::NodeFound, Subject::Node(node.id.as_str()))
-        .reason(wording!(state.level(), heartbeat_received()))
+        .reason("a heartbeat came")
         .change("liveness", "lost", "beating");
     context.emit(shared::with_status_change(event, state, &node));
-    // The node's pending replacement is canceled. If the node stays unhealthy, a new replacement is
-    // requested.
+    // The replacement is canceled. A lasting unhealthy verdict will request a new one.
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
     if let Some(instance) = instance.filter(|one| one.is_being_replaced()).cloned() {
         keep_instance::cancel_replacement(
             state,
             context,
             &instance,
-            wording!(state.level(), heartbeats_resumed()),
+            "its node is heard from again",
         );
     }
     Ok(shared::accepted_node(state, node.id.as_str()))

@@ -28,11 +28,8 @@ pub(super) fn apply(
             node.id
         )));
     }
-    let mut next = shared::next_administrative(
-        &node,
-        SchedulingStep::Drain { deadline, for_verdict },
-        state.level(),
-    )?;
+    let mut next =
+        shared::next_administrative(&node, SchedulingStep::Drain { deadline, for_verdict })?;
     if let SchedulingState::Draining(drain) = &mut next
         && node.spare_since.is_some()
     {

@@ -10,7 +10,6 @@ use crate::{
     model::{JoinTerms, Node, POOL_LABEL, Token},
     outcome::Refusal,
     state::FleetState,
-    wording::wording,
 };
 
 /// Checks that the join token permits this registration. A join token cannot take over a known node
@@ -24,7 +23,9 @@ pub(super) fn check(
     let Some((token, terms)) = joining(state, context) else { return Ok(()) };
     let (name, id) = (&token.name, &request.node_id);
     if request.secret_hash.is_empty() {
-        return Err(Refusal::invalid(wording!(state.level(), join_without_node_secret(name, id))));
+        return Err(Refusal::invalid(format!(
+            "token {name} is to join with, and the agent of node {id} brings no secret of its own; start it with --state-dir"
+        )));
     }
     if let Some(node) = known {
         let is_retry = node.secrets().any(|hash| *hash == *request.secret_hash);
@@ -33,41 +34,34 @@ pub(super) fn check(
         return if is_retry || is_reset {
             Ok(())
         } else {
-            Err(Refusal::already_exists(wording!(state.level(), join_of_registered_node(id, name))))
+            Err(Refusal::already_exists(format!(
+                "node {id} is known already, and token {name} lets in new ones only; if it joined with such a token and its disk is new: \
+                 `navarch node reset {id}`"
+            )))
         };
     }
     if !terms.has(id) {
-        return Err(Refusal::precondition(wording!(
-            state.level(),
-            node_not_allowed_by_token(name, &terms.nodes, id)
+        return Err(Refusal::precondition(format!(
+            "token {name} lets in nodes {}, and this one is {id}",
+            terms.nodes
         )));
     }
     if terms.uses_left == Some(0) {
-        return Err(Refusal::exhausted(wording!(state.level(), token_used_up(name))));
+        return Err(Refusal::exhausted(format!(
+            "token {name} is used up; an admin makes another one"
+        )));
     }
     if let Some(instance) = matching::find(state, request, None)
         && !token.scope.has(instance.pool.as_str())
     {
-        return Err(Refusal::precondition(wording!(
-            state.level(),
-            instance_outside_token_scope(id, name)
+        return Err(Refusal::precondition(format!(
+            "{id} is the machine of an instance that token {name} has nothing to do with"
         )));
     }
     match pool(request) {
-        Some(pool) if !token.scope.has(pool) => Err(Refusal::precondition(wording!(
-            state.level(),
-            pool_outside_token_scope(
-                name,
-                token
-                    .scope
-                    .pools()
-                    .iter()
-                    .map(ToString::to_string)
-                    .collect::<Vec<_>>()
-                    .join(" and "),
-                id,
-                pool
-            )
+        Some(pool) if !token.scope.has(pool) => Err(Refusal::precondition(format!(
+            "token {name} lets nodes into pool {} only, and {id} names {pool}",
+            token.scope.pools().iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")
         ))),
         None if token.scope.pools().len() > 1 => Err(Refusal::invalid(format!(
             "token {name} has several pools; start the agent of {id} with --pool"

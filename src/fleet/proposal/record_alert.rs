@@ -10,7 +10,6 @@ use crate::{
     outcome::Refusal,
     state::FleetState,
     text::stored,
-    wording::wording,
 };
 
 /// Records that an alert started firing, resolved, or had its notification sent. Requires level 1.
@@ -47,7 +46,7 @@ pub(super) fn apply(
             state.alerts.insert(Arc::clone(&alert.key), Arc::new(alert));
         }
         (Step::Unspecified, _) => {
-            return Err(Refusal::invalid(wording!(state.level(), unspecified_alert_step())));
+            return Err(Refusal::invalid("an alert fires, is resolved, or was told"));
         }
         (Step::Firing | Step::Resolved | Step::Told, _) => {}
     }
@@ -61,7 +60,7 @@ fn begin(
 ) -> Result<(), Refusal> {
     check_text("subject of the alert", &proposal.subject)?;
     if state.alerts.len() >= MAX_ALERTS {
-        return Err(Refusal::exhausted(wording!(state.level(), alert_limit_reached())));
+        return Err(Refusal::exhausted(format!("{MAX_ALERTS} alerts stand, which is the limit")));
     }
     let alert = Alert {
         key: Arc::from(proposal.key.as_str()),

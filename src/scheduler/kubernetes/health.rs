@@ -57,8 +57,7 @@ fn condition(current: Option<&Condition>, why: &str, now: &str) -> Option<Value>
     let mut condition = json!({
         "type": CONDITION, "status": status, "reason": reason, "message": why, "lastHeartbeatTime": now,
     });
-    // Omitting the transition time keeps its old value. A new message alone does not count as a
-    // transition.
+    // Omitting the field keeps its old value, because a new message alone is not a transition.
     if !current.is_some_and(same) {
         condition["lastTransitionTime"] = json!(now);
     }

@@ -45,8 +45,7 @@ async fn restore(cli: &Cli<'_>, group: &mut Group) {
     cli.shows(&line, json!({"cluster_id": cluster_id})).await;
     group.start_replica(0).unwrap();
     cli.wait("status", saved).await;
-    // After a restore, the group refuses to leave adopt mode until it has listed the cloud's
-    // instances.
+    // The group refuses to leave adopt mode until it has listed the cloud.
     cli.wait("snapshot end-adoption --dry-run", json!({"objections": []})).await;
     cli.causes("snapshot end-adoption --yes", "status", json!({"adopt_mode": null})).await;
 }

@@ -78,8 +78,7 @@ impl<S: Subject> Arm<S> {
         turns: Range<usize>,
     ) -> Result<(), ChaosError> {
         let stream = self.subject.stream(plan.load.clients(plan.kind, plan.many))?;
-        // Navarch and etcd are measured in turn, and the time spent measuring the other system must
-        // not count as downtime.
+        // The time spent on the other system must not count as downtime.
         self.recorded_until = self.host.clock.now();
         for turn in turns {
             self.run_trial(plan, &stream, turn).await?;
@@ -179,8 +178,8 @@ impl<S: Subject> Arm<S> {
         }
     }
 
-    /// Heals the fault and waits until the affected replica is ready. Returns the time at which the
-    /// fault was healed.
+    /// Heals the fault and waits until the victim is ready. Returns the time at which it was
+    /// healed.
     async fn heal(
         &mut self,
         plan: Plan<'_>,

@@ -43,10 +43,7 @@ impl PolicyArguments {
         let (policy, name) = self.policy.load()?;
         let clock = invocation.clock.clone();
         let events: Vec<_> = samples::all().into_iter().map(|(_, event)| event).collect();
-        message(&format!(
-            "benchmarking {name} on {} sample events that cover every event type",
-            events.len()
-        ));
+        message(&format!("{name} on {} events of every kind", events.len()));
         let mut timings = vec![Timing::of(
             &name,
             &policy,
@@ -62,10 +59,7 @@ impl PolicyArguments {
         let history = hostile::full_history();
         for attack in hostile::ATTACKS {
             let Some(policy) = attack.costliest() else {
-                message(&format!(
-                    "skipping case `{}`: its policy fails validation at every size",
-                    attack.name
-                ));
+                message(&format!("{}: rejected at every size", attack.name));
                 continue;
             };
             message(&format!("{}: {} rules", attack.name, policy.rule_names().count()));
