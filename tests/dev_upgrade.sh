@@ -69,8 +69,9 @@ done
 navarch replica list
 navarch replica level --raise >"$dir/output" 2>&1 || fail "the level is not raised"
 navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a feature of level 1 is refused"
-printf 'instance_manager: {boot_timeout: 1h}\n' >>"$dir/two-pools.yaml"
-navarch apply "$dir/two-pools.yaml" >"$dir/output" 2>&1 || fail "a feature of level 2 is refused"
+# `dev` writes the configuration that it runs, with the address of its fake cloud, to each replica's file.
+{ cat "$dir/navarch-dev/r1.yaml" && echo 'instance_manager: {boot_timeout: 1h}'; } >"$dir/level-2.yaml"
+navarch apply "$dir/level-2.yaml" >"$dir/output" 2>&1 || fail "a feature of level 2 is refused"
 at_minimum || fail "the pools have changed"
 kill -INT "$agent" "$dev"
 wait "$dev" || fail "dev exited with code $?"

@@ -1,7 +1,7 @@
 use serde::{Deserialize, Serialize};
 
 /// A fault that affects a whole simulated cloud until it is cleared. Per-request faults are in
-/// [`fake_cloud::faults`](navarch_fake_cloud::faults).
+/// `fake_cloud::faults`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
